@@ -245,6 +245,14 @@ outputs:
       reason: (string) The reason for that state
       overpaid: (array) When the bank has debited the payment again. The ledger omits an empty array
       file: (string or null) The latest payment file that has the payment
+  money account:
+    notes: "`--json` prints one object."
+    fields:
+      owner: (string) The owner's id
+      name: (string) The owner's name
+      account: (string) The account, as it is stored
+      holder: (string) The account's holder; empty if that is the owner
+      before: (string) The former account
   money reconcile:
     notes: |-
       | Case | Result |
@@ -253,7 +261,7 @@ outputs:
       | Two messages of one kind have different references for that day | The amount is listed until you read a camt.053 of that day, or a statement with both |
       | Two camt.053 have different references for that day | They are one booking. The second is listed only when you first read it |
       | A batch lacks the payments that the bank rejected | It is listed. Read the pain.002, and then the statement again |
-      | The bank rejects a duplicate upload, or one of several files of a payout | It changes nothing, and is listed until the payments are debited or returned |
+      | The bank rejects a duplicate upload, a file that a reissue has replaced, or one of several files with the same message id | It changes nothing, and is listed until the payments are debited or returned |
       | The bank rejects a debited payment | It stays paid, and is in every review until the money is back |
       | A statement of the recipient's account has the payment's arrival | It counts as other income |
       | A transfer comes back as a duplicate | It counts once both debits are known |

@@ -21,6 +21,7 @@ from super_node.remote.cluster import connect
 from super_node.remote.link import client_settings
 from super_node.runtime.asking import Asker, ClusterError
 from super_node.runtime.formatting import printable, utc_minute
+from super_node.runtime.wording import user_label
 from super_node.settings import Settings
 from super_node.settings.shared import SHARED_KEYS, require_shared, to_json, typed_value
 
@@ -97,7 +98,7 @@ def _text(value: Any) -> str:
 def _origin(row: SettingRow) -> str:
     if row.at is None:
         return row.source
-    user = "" if row.user == CONFIG_USER else f" by {row.user}"
+    user = "" if row.user == CONFIG_USER else f" by {user_label(row.user)}"
     return f"{row.source}{user}, {utc_minute(row.at)}"
 
 

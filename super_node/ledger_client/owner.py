@@ -26,9 +26,14 @@ def remove_command(owner: str) -> CommandWords:
 class OwnerCommands(ClientSection):
     """The commands about owners."""
 
-    def set(self, owner: str, details: Mapping[OwnerField, str]) -> None:
-        """Create an owner, or change some details. An empty value clears a detail."""
-        self._send(*set_command(owner, details))
+    def set(self, owner: str, details: Mapping[OwnerField, str], *, is_shared: bool = False) -> None:
+        """Create an owner, or change some details. An empty value clears a detail.
+
+        is_shared: another owner may have the account."""
+        command = set_command(owner, details)
+        if is_shared:
+            command += ("SHARED",)
+        self._send(*command)
 
     def list(self, cursor: int = 0) -> OwnerListPage:
         """Return a page of the owners that the login may see."""

@@ -111,11 +111,24 @@ class Matcher:
 
     def _match_payment(self, report: BankReport, payment: ListedPayment) -> Match:
         why = self._unclear(report, payment.payout) or _misfit(report, payment)
+        why = why or self._uncertain_rejection(report, payment)
         match = Match(payment.payout, payment.id, [payment], why)
         if not why:
             return match
         is_outdated = self._is_outdated(report, payment.payout, [payment])
         return match._replace(is_outdated=is_outdated, may_have_fee=_may_have_fee(report, payment))
+
+    def _uncertain_rejection(self, report: BankReport, payment: ListedPayment) -> str:
+        """Return why another file may have paid a rejected payment; "" if no such file is in force."""
+        is_decided = payment.state == PaymentState.RETURNED or bool(_debits(payment))
+        if report.outcome != BankOutcome.REJECTED or payment.exports <= 1 or is_decided:
+            return ""
+
+        books = self.ids.books_of(payment.payout)
+        payout, issue, _ = self.ids.file(report.file_id) or ("", 0, "")
+        if books and payout == payment.payout and _is_latest_alone(books.sepa_exports, issue):
+            return ""
+        return f"payment {payment.id} is in {payment.exports} files: if none was accepted, {return_advice()}"
 
     def _match_unnamed(self, report: BankReport, of_file: Match) -> Match | None:
         """Match a report that names no payment of the books. of_file: empty unless it names a file."""
@@ -296,7 +309,7 @@ class Matcher:
                 return match._replace(is_outdated=True)
             if debited:
                 return match._replace(payments=debited)
-            if len(exports) > 1:
+            if not _is_latest_alone(exports, issue):
                 fix = worded("use `money return`", page="mark its payments as returned")
                 exported = worded("exported", page="downloaded")
                 why = f"payout {name} was {exported} {len(exports)} times: {fix} if no file was accepted"
@@ -348,6 +361,11 @@ class Matcher:
         for payment in self._client.money.all_payments():
             by_amount[Decimal(payment.amount)].append(payment)
         return by_amount
+
+
+def _is_latest_alone(exports: Sequence[ListedTransaction], issue: int) -> bool:
+    """Whether only the latest SEPA file has this message id. A reissue says that earlier files are void."""
+    return [export for export in exports if export.issue == issue] == [*exports[-1:]]
 
 
 def _fitting(report: BankReport, files: Sequence[list[ListedPayment]]) -> list[ListedPayment]:
@@ -406,10 +424,6 @@ def _misfit(report: BankReport, payment: ListedPayment) -> str:
             f"payment {payment.id} went to another account than its own: find out who has changed the file, "
             f"and {settle_advice()}"
         )
-
-    is_decided = payment.state == PaymentState.RETURNED or bool(_debits(payment))
-    if report.outcome == BankOutcome.REJECTED and payment.exports > 1 and not is_decided:
-        return f"payment {payment.id} is in {payment.exports} files: if none was accepted, {return_advice()}"
     return ""
 
 

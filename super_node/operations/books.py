@@ -9,6 +9,8 @@ from typing import NamedTuple
 
 import msgspec
 
+from super_node.commands import RefusedError
+from super_node.ledger.enrollment.owner_fields import OwnerField
 from super_node.ledger.enrollment.owner_replies import ListedOwner
 from super_node.ledger.money import journal
 from super_node.ledger.money.book_replies import ListedPayment, ListedTransaction
@@ -19,12 +21,17 @@ from super_node.ledger.money.payment_states import PaymentState
 from super_node.ledger.money.payments import UNOWNED
 from super_node.ledger.money.transfer_count import TransferCount
 from super_node.ledger_client import LedgerClient
+from super_node.operations.fleet.roster import NotFoundError, Roster, folded
+from super_node.operations.payouts.file_contents import by_file
+from super_node.pay.currency_units import display
 from super_node.pay.plan import Plan, currency_of, typed_amount
-from super_node.runtime.asking import Asker, ClusterError
+from super_node.runtime.asking import Asker, ClusterError, NoPermissionError
 from super_node.runtime.progress import Progress, begin_step, quiet
-from super_node.runtime.wording import moment_label, worded
+from super_node.runtime.wording import moment_label
 from super_node.runtime.zones import zone_named
 from super_node.settings import PayoutSettings
+
+_MAX_OFFERED = 6  # payments in an error
 
 
 class OwnerTotals(msgspec.Struct, frozen=True):
@@ -46,18 +53,90 @@ class OwnerTotals(msgspec.Struct, frozen=True):
 def owner_id(owners: Collection[ListedOwner], typed: str) -> str:
     """Return the id of the owner with this id or unique name. A service without an owner stands for
     itself."""
-    if typed.startswith(UNOWNED) or any(owner.id == typed for owner in owners):
+    if typed.startswith(UNOWNED):
         return typed
+    return _named_owner(owners, typed).id
 
-    folded = typed.casefold()
-    ids = [owner.id for owner in owners if folded in (owner.name.casefold(), owner.id.casefold())]
-    if not ids:
-        fix = worded("`money balances` and `fleet list` have the ids", page="check the spelling")
-        raise ClusterError(f"no owner has the id or name {typed!r}: {fix}")
-    if len(ids) > 1:
-        fix = f"give one of the ids {', '.join(ids)}"
-        raise ClusterError(f"several owners have the id or name {typed!r}: {fix}")
-    return ids[0]
+
+def _named_owner(owners: Collection[ListedOwner], typed: str) -> ListedOwner:
+    roster = Roster(owners={owner.id: owner for owner in owners})
+    if not any(folded(owner.name) == folded(typed) for owner in owners):
+        same_id = [owner.id for owner in owners if owner.id.casefold() == typed.casefold()]
+        if len(same_id) == 1:
+            return roster.owners[same_id[0]]
+    return roster.owner(typed)
+
+
+class AccountChange(NamedTuple):
+    """An owner before and after `set_account`."""
+
+    before: ListedOwner
+    after: ListedOwner
+
+
+def set_account(
+    cluster: Asker, typed: str, account: str, *, holder: str | None = None, is_shared: bool = False
+) -> AccountChange:
+    """Give an existing owner another account. holder: None keeps it. is_shared: another owner may have it."""
+    client = LedgerClient(cluster)
+    owners = client.owner.list_all()
+    owner = _named_owner(owners, typed)
+    if owner.removed or owner.erased:
+        raise ClusterError(f"{owner.name} was removed or has left: enter the owner again with `fleet apply`")
+
+    try:
+        account = OwnerField.ACCOUNT.parse(account.strip().encode(errors="replace"))
+    except RefusedError as error:
+        raise ClusterError(str(error).removeprefix("ERR ")) from None
+    if not account:
+        raise ClusterError(f"the account is empty: give the account to which {owner.name} is paid")
+
+    holders = [other for other in owners if other.account.lower() == account.lower() and not other.removed]
+    if holders and owner not in holders and not is_shared:
+        raise ClusterError(
+            f"{holders[0].name} has this account: give {owner.name} their own account, or add --allow-shared"
+        )
+
+    details = {OwnerField.ACCOUNT: account}
+    if holder is not None:
+        details[OwnerField.HOLDER] = holder
+    client.owner.set(owner.id, details, is_shared=is_shared)
+    return AccountChange(owner, _named_owner(client.owner.list_all(), owner.id))
+
+
+def payment_id_of(cluster: Asker, typed: str, payout: str | None = None) -> str:
+    """Return the id of the payment that an id or an owner names. payout: the payment must be in it.
+
+    An owner's latest payment is no default, because a retry or a late return would change another one."""
+    client = LedgerClient(cluster)
+    typed = typed.strip()
+    try:
+        payments = client.money.find([typed])
+    except NoPermissionError:  # changing a payment requires no permission to read the books
+        if payout is None:
+            return typed
+        raise
+    if not payments:
+        try:
+            owner = _named_owner(client.owner.list_all(), typed)
+        except NotFoundError as error:
+            raise ClusterError(
+                f"no payment has the id {typed!r} (see `money payments`), and {error}"
+            ) from None
+        payments = client.money.all_payments(owner=owner.id)
+
+    matches = [payment for payment in payments if payout in (None, payment.payout)]
+    if len(matches) == 1:
+        return matches[0].id
+    if not payments:
+        raise ClusterError(f"{typed} has no payment")
+
+    problem = "has several payments" if matches else f"has no payment in a payout {payout!r}"
+    latest = [
+        f"{payment.payout!r} ({display(payment.amount, payment.currency)}, {payment.state})"
+        for payment in reversed(payments[-_MAX_OFFERED:])
+    ]
+    raise ClusterError(f"{typed} {problem}: give --payout with one such as {', '.join(latest)}")
 
 
 def choose_currency(cluster: Asker, settings: PayoutSettings, typed: str | None) -> tuple[str, int]:
@@ -290,9 +369,9 @@ def move(
     owners = client.owner.list_all()
     source = owner_id(owners, source)
     target = owner_id(owners, target)
-    currency, amount = _amount(cluster, settings, source, typed or "0", currency)
+    currency, amount = _amount(cluster, settings, source, "0" if typed is None else typed, currency)
 
-    moved = client.money.move(source, target, amount if typed else None, currency, reason, key)
+    moved = client.money.move(source, target, None if typed is None else amount, currency, reason, key)
     return Posted(target, moved, currency, _owed(cluster, target, currency))
 
 
@@ -342,24 +421,33 @@ def can_reopen(payment: ListedPayment) -> bool:
 
 
 def reopen(
-    cluster: Asker, payment_id: str, reason: str, *, whole_payout: bool = False, progress: Progress = quiet
+    cluster: Asker, payment_id: str, reason: str, *, whole_file: bool = False, progress: Progress = quiet
 ) -> list[ListedPayment]:
     """Put back a payment that was marked as paid by mistake, and return the payments that were put back.
 
-    whole_payout: also all payments that are paid only because its payout was marked as paid."""
+    whole_file: also the other payments of its file that are paid only because the payout was marked as paid.
+    The payments that are in no file count as one file."""
     money = LedgerClient(cluster).money
     payment_id = payment_id.strip()
-    money.reopen(payment_id, reason)
-    reopened = [payment_id]
+    others = _marked_in_same_file(cluster, payment_id) if whole_file else []
 
-    if whole_payout:
-        payout = money.find([payment_id])[0].payout
-        payments = money.all_payments(payout=payout)
-        marked = money.find([payment.id for payment in payments if payment.action == JournalAction.SETTLE])
-        advance = begin_step(progress, "reopening", len(marked))
-        for payment in marked:
-            if can_reopen(payment):
-                money.reopen(payment.id, reason)
-                reopened.append(payment.id)
-                advance(1)
-    return money.find(reopened)
+    money.reopen(payment_id, reason)
+    advance = begin_step(progress, "reopening", len(others))
+    for payment in others:
+        money.reopen(payment.id, reason)
+        advance(1)
+    return money.find([payment_id, *(payment.id for payment in others)])
+
+
+def _marked_in_same_file(cluster: Asker, payment_id: str) -> list[ListedPayment]:
+    money = LedgerClient(cluster).money
+    named = next(iter(money.find([payment_id])), None)
+    books = money.payout(named.payout) if named else None
+    if named is None or books is None:  # MONEY REOPEN refuses it
+        return []
+
+    marked = []
+    for payments in by_file(cluster, books, money.all_payments(payout=named.payout)).values():
+        if any(payment.owner == named.owner for payment in payments):
+            marked = [payment.id for payment in payments if payment.action == JournalAction.SETTLE]
+    return [payment for payment in money.find(marked) if payment.owner != named.owner and can_reopen(payment)]

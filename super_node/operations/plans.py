@@ -18,7 +18,7 @@ from super_node.operations.effects import Basis, Effect, Preview, compared
 from super_node.operations.forecast import Forecast, Scenario
 from super_node.operations.payouts.lookups import read_groups
 from super_node.operations.payouts.partial_periods import expected_plan
-from super_node.operations.payouts.periods import CURRENT, period_name
+from super_node.operations.payouts.periods import CURRENT, PREVIOUS, period_name, select_period
 from super_node.operations.payouts.settlement import Settlement
 from super_node.pay.compute import PlanError
 from super_node.pay.currency_units import to_money
@@ -150,7 +150,9 @@ def find_plan(cluster: Asker, typed: str | None) -> PeriodPlan:
     """Return the plan of a period, which may be a coming one; by default of the running period."""
     client = LedgerClient(cluster)
     name = period_name(typed or CURRENT)
-    if name == CURRENT:
+    if name == PREVIOUS:
+        name = select_period(client.period.all_periods(), name).name
+    elif name == CURRENT:
         periods = client.period.all_periods()
         name = next((period.name for period in periods if period.state == PeriodState.RUNNING), name)
 

@@ -70,10 +70,13 @@ def plan_mismatch(currency: str, decimals: int) -> PlanMismatch | None:
 
 def check(settings: PayoutSettings, _currency: str) -> None:
     """Raise PayerError unless the payer's details are complete and valid."""
-    if not latin(settings.payer_name or "", _NAME_LENGTH):
-        raise PayerError("payer_name", "is missing: give the name of the paying account's holder")
+    no_iban = None
     if not settings.payer_iban:
-        raise PayerError("payer_iban", "is missing: give the IBAN of the paying account")
+        no_iban = PayerError("payer_iban", "is missing: give the IBAN of the paying account")
+    if not latin(settings.payer_name or "", _NAME_LENGTH):
+        raise PayerError("payer_name", "is missing: give the name of the paying account's holder", no_iban)
+    if no_iban:
+        raise no_iban
     if compact(settings.payer_iban)[:2] not in _IN_EEA:
         raise PayerError("payer_iban", "is outside SEPA: give the IBAN of an account in a SEPA country")
     if settings.payer_bic and not settings.payer_bic[4:6].isalpha():

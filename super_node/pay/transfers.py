@@ -16,12 +16,15 @@ from super_node.settings import PayoutSettings
 
 
 class PayerError(ValueError):
-    """One of the payer's details is missing or invalid. key: of the section `payouts`."""
+    """One of the payer's details is missing or invalid. key: of the section `payouts`.
 
-    def __init__(self, key: str, problem: str) -> None:
-        super().__init__(f"payouts.{key} {problem}")
+    other: a further problem, so that the user can fix both at once."""
+
+    def __init__(self, key: str, problem: str, other: PayerError | None = None) -> None:
+        super().__init__(f"payouts.{key} {problem}" + (f"; {other}" if other else ""))
         self.key = key
         self.problem = problem
+        self.other_keys = [other.key] if other else []
 
 
 class PlanMismatch(NamedTuple):

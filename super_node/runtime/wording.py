@@ -66,6 +66,11 @@ def owner_label(owner: str) -> str:
     return words.owner(owner) if (words := _page.get()) else owner
 
 
+def user_label(user: str) -> str:
+    """Return a user's name for a sentence, in which "by default" would mean something else."""
+    return "the default user" if user == "default" else user
+
+
 def service_labels(followers: Sequence[str]) -> list[str]:
     """Return the `service_label` of each service. A page can read many names faster at once."""
     words = _page.get()

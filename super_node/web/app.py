@@ -28,6 +28,7 @@ from super_node.runtime.bidi import isolated_html
 from super_node.runtime.formatting import figure
 from super_node.runtime.program import PROGRAM
 from super_node.runtime.titles import payout_title, period_title
+from super_node.runtime.wording import user_label
 from super_node.web import day_bars, for_people, gate, sessions
 from super_node.web.charts import day_name
 from super_node.web.forms import sentence
@@ -119,7 +120,7 @@ def flask_app() -> Flask:
     jinja = app.jinja_env
     jinja.trim_blocks = jinja.lstrip_blocks = True
     jinja.filters.update(money=display, moment=_moment, day=_day, counted=counted, sentence=sentence)
-    jinja.filters.update(clock=_clock, figure=figure, percent=_percent, utc_day=day_name)
+    jinja.filters.update(clock=_clock, figure=figure, percent=_percent, utc_day=day_name, user=user_label)
     jinja.filters.update(lasting=_lasting, period=period_title, payout=payout_title, capitalized=capitalized)
     jinja.filters.update(day_runs=day_bars.day_runs, days_in_words=day_bars.days_in_words)
     jinja.globals["DAY_KINDS"] = day_bars.KINDS

@@ -84,7 +84,7 @@ def test_a_whole_payout_is_put_back_in_its_own_year_and_restored(server: Embedde
         desk.ask("REWARD", "PAID", "p")
         desk.back_up()
         desk.now_ms += 366 * DAY_MS
-        books.reopen(desk, desk.payment, "too early", whole_payout=True)
+        books.reopen(desk, desk.payment, "too early", whole_file=True)
         desk.project()
         desk.restore()
     assert (desk.states(), LedgerClient(desk).reward.all_payouts()[0].state) == (["due", "due"], "to pay")

@@ -47,6 +47,7 @@ ADMITTED = {
     "own_money.payments own_money.year": {*BOOKS, "ann"},
     "own_money.account own_service.*": {"operator", "ann"},
     "payouts.index payouts.review payouts.payout exports.payment_list exports.statements": BOOKS,
+    "exports.files_for_audit": BOOKS,
     "audit.index books.balances books.entries book_files.* plan.edit sheet.export sheet.example": BOOKS,
     "payouts.make payouts.owed payouts.approve payouts.mark_paid payouts.undo exports.payment_file": STAFF,
     "books.adjust books.undo books.payment books.bank": STAFF,

@@ -7,7 +7,7 @@ from contextlib import suppress
 from datetime import UTC, datetime
 
 from super_node.cli.fleet.effects import add_dry_run, print_outcome
-from super_node.cli.fleet.moments import EXAMPLES, add_timezone, moment, resolved
+from super_node.cli.fleet.moments import EXAMPLES, add_timezone, moment, resolved, zone_for
 from super_node.cli.options import add_json
 from super_node.cli.output import failed, print_json, step_bar
 from super_node.ledger.measurement.uptime import MAX_OUTAGES
@@ -47,9 +47,10 @@ def add_options(parser: argparse.ArgumentParser) -> None:
 
 def run(options: argparse.Namespace) -> int:
     """Excuse the downtime, and print what it has changed. Raises ClusterError and ConfigError."""
+    zone = zone_for(options, options.begin, options.until)
     now = datetime.now(UTC)
-    begin = moment("--from", options.begin, options.timezone, now)
-    until = moment("--until", options.until, options.timezone, now)
+    begin = moment("--from", options.begin, zone, now)
+    until = moment("--until", options.until, zone, now)
     if options.dry_run:
         return _dry_run(options, resolved("--from", begin, now), resolved("--until", until, now))
     with connect(client_settings(options.config), RETRY_S) as cluster, step_bar() as bar:

@@ -9,20 +9,44 @@ from zoneinfo import ZoneInfo
 
 from super_node.commands import RefusedError
 from super_node.ledger import times
+from super_node.ledger.settings import TIMEZONE
 from super_node.ledger.state import Context
+from super_node.operations.fleet.roster import RETRY_S
+from super_node.operations.settings import read_if_possible
 from super_node.raft.settings import ConfigError
+from super_node.remote.cluster import connect
+from super_node.remote.link import client_settings
 from super_node.runtime.rules import NEWEST
 from super_node.runtime.zones import zone_named
 
-EXAMPLES = "'2027-01-31 02:00' with --timezone, 2027-01-31T02:00Z, now"
+EXAMPLES = "'2027-01-31 02:00', 2027-01-31T02:00Z, now"
 _WEEKDAYS = ("monday", "tuesday", "wednesday", "thursday", "friday", "saturday", "sunday")
 _WEEKDAY = re.compile(r"([a-z]{3,9}),? +([01]?\d|2[0-3]):([0-5]\d)")
 
 
 def add_timezone(parser: argparse.ArgumentParser) -> None:
     """Add --timezone ZONE: options.timezone is a ZoneInfo or None."""
-    text = "the time zone for times without one, such as Europe/Berlin or UTC"
+    text = "the time zone for times without one, such as Europe/Berlin (default: payouts.timezone, if set)"
     parser.add_argument("--timezone", type=_zone, metavar="ZONE", help=text)
+
+
+def zone_for(options: argparse.Namespace, *typed: str, is_needed: bool = False) -> ZoneInfo | None:
+    """Return --timezone. If it is missing although these times need it, return payouts.timezone if that is
+    set: its default, UTC, says nothing about the user's clock. Raises ClusterError and ConfigError."""
+    zone: ZoneInfo | None = options.timezone
+    if zone or not (is_needed or any(map(_lacks_zone, typed))):
+        return zone
+
+    with connect(client_settings(options.config), RETRY_S) as cluster:
+        for setting in read_if_possible(cluster).settings:
+            if setting.key == TIMEZONE and isinstance(setting.value, str):
+                return zone_named(setting.value)
+    return None
+
+
+def _lacks_zone(typed: str) -> bool:
+    parsed = _date(typed.strip()) or _next_weekday(typed.strip(), datetime.now(UTC))
+    return parsed is not None and parsed.tzinfo is None
 
 
 def _zone(name: str) -> ZoneInfo:
@@ -62,13 +86,12 @@ def resolved(option: str, argument: str, now: datetime) -> int:
 
 
 def start_of(options: argparse.Namespace) -> int:
-    """Return the option --from in Unix milliseconds, or 0. Raises ConfigError."""
+    """Return the option --from in Unix milliseconds, or 0. Raises ClusterError and ConfigError."""
+    if not options.begin:
+        return 0
+    zone = zone_for(options, options.begin)
     now = datetime.now(UTC)
-    return (
-        resolved("--from", moment("--from", options.begin, options.timezone, now), now)
-        if options.begin
-        else 0
-    )
+    return resolved("--from", moment("--from", options.begin, zone, now), now)
 
 
 def _date(text: str) -> datetime | None:

@@ -19,6 +19,7 @@ from super_node.remote.cluster import ClusterError, connect
 from super_node.remote.link import client_settings
 from super_node.runtime.asking import Asker, BatchAsker
 from super_node.runtime.formatting import printable, utc_minute
+from super_node.runtime.wording import user_label
 
 _OTHERS = "`fleet undo --list` lists the sheets that can be undone"
 
@@ -127,7 +128,11 @@ def _find_sheet(cluster: Asker, number: int | None) -> Act:
 
 def _print_preview(sheet: Act, undo: ActUndo, outlook: Outlook) -> None:
     first = sheet.entries[0]
-    print(printable(f"Sheet {sheet.number}, by {first.user} on {utc_minute(first.at)}: {sheet.summary}"))
+    print(
+        printable(
+            f"Sheet {sheet.number}, by {user_label(first.user)} on {utc_minute(first.at)}: {sheet.summary}"
+        )
+    )
     if not undo.is_empty:
         print("\nThe undo restores:")
     for line in undo.lines:

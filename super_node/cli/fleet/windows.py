@@ -6,7 +6,7 @@ import argparse
 from datetime import UTC, datetime
 from zoneinfo import ZoneInfo
 
-from super_node.cli.fleet.moments import EXAMPLES, add_timezone, moment
+from super_node.cli.fleet.moments import EXAMPLES, add_timezone, moment, zone_for
 from super_node.cli.options import add_json
 from super_node.cli.output import print_json, print_table
 from super_node.ledger.measurement.uptime_replies import ListedWindow
@@ -44,6 +44,8 @@ def add_options(parser: argparse.ArgumentParser) -> None:
 
 def run(options: argparse.Namespace) -> int:
     """Make the change, if any, and print all windows. Raises ClusterError and ConfigError."""
+    if options.window is not None and options.begin and not options.cancel:
+        options.timezone = zone_for(options, options.begin, is_needed=options.weekly)
     _check(options)
     with connect(client_settings(options.config), RETRY_S) as cluster:
         if options.cancel:

@@ -43,6 +43,7 @@ from super_node.remote.cluster import ClusterError, connect
 from super_node.remote.link import client_settings
 from super_node.runtime.asking import Asker
 from super_node.runtime.formatting import printable
+from super_node.runtime.wording import abridged
 from super_node.settings import Settings
 from super_node.settings.shared import keys_in, with_values
 
@@ -88,6 +89,16 @@ def add_options(parser: argparse.ArgumentParser) -> None:
     undo.add_argument("--reason", default="", metavar="TEXT", help="why (default: entered by mistake)")
     _add_payment_changes(add)
 
+    account = add("account", _account, "change the account to which an existing owner is paid")
+    account.add_argument("owner", metavar="OWNER", help=_OWNER)
+    account.add_argument(
+        "account", metavar="ACCOUNT", help="an IBAN, an Ethereum address, an email address, or other:TEXT"
+    )
+    account.add_argument(
+        "--holder", metavar="NAME", help="the account's holder, or '' for the owner (default: unchanged)"
+    )
+    account.add_argument("--allow-shared", action="store_true", help="allow another owner's account")
+
 
 def _add_payment_changes(add: Callable[[str, _Handler, str], argparse.ArgumentParser]) -> None:
     confirm = add("confirm", _settle, "mark one payment as paid")
@@ -98,13 +109,18 @@ def _add_payment_changes(add: Callable[[str, _Handler, str], argparse.ArgumentPa
     returned = add("return", _settle, "mark one payment as returned, so that its amount is owed again")
     returned.set_defaults(on=None)
     reopen = add("reopen", _reopen, "reopen a payment that was marked as paid by mistake")
-    reopen.add_argument("--all", action="store_true", help="also all that its payout's --paid has marked")
+    reopen.add_argument(
+        "--all",
+        action="store_true",
+        help="also the rest of its file that --paid has marked",
+    )
     for each in (returned, reopen):
         each.add_argument(
             "--reason", required=True, metavar="TEXT", help="why; the owner's statement shows it"
         )
     for each in (confirm, returned, reopen):
-        each.add_argument("payment", metavar="PAYMENT", help="an id from `money payments`")
+        each.add_argument("payment", metavar="PAYMENT", help=f"an id from `money payments`, or {_OWNER}")
+        each.add_argument("--payout", metavar="NAME", help="the payout, if that owner has several payments")
     bank = add("reconcile", _reconcile, "mark payments as paid or returned, as the bank's reply reports them")
     bank.add_argument(
         "file", type=Path, metavar="FILE", help="a pain.002, camt.052, camt.053 or camt.054, or a zip of them"
@@ -189,7 +205,7 @@ def _print_posted(posted: books.Posted, verb: str, options: argparse.Namespace) 
 def _settle(cluster: Asker, _settings: Settings, options: argparse.Namespace) -> None:
     payment, owed = books.settle(
         cluster,
-        options.payment,
+        books.payment_id_of(cluster, options.payment, options.payout),
         is_paid=options.subcommand == "confirm",
         reason=options.reason,
         paid_on=options.on,
@@ -203,6 +219,9 @@ def _settle(cluster: Asker, _settings: Settings, options: argparse.Namespace) ->
             f"payment {payment.id} of {display(payment.amount, payment.currency)} to {payment.owner} is "
             f"{payment.state}"
         )
+        if payment.state == PaymentState.RETURNED and exact(owed) > 0:
+            command = command_line(options.config, "money", "account", payment.owner, "ACCOUNT")
+            print(f"if the account was wrong or is closed, first run `{command}`")
         _print_owed(payment.owner, owed, payment.currency, options)
     if exact(owed) < 0:
         for warning in PayHistories(cluster).surplus_warnings(payment.owner).values():
@@ -210,9 +229,10 @@ def _settle(cluster: Asker, _settings: Settings, options: argparse.Namespace) ->
 
 
 def _reopen(cluster: Asker, _settings: Settings, options: argparse.Namespace) -> None:
+    payment_id = books.payment_id_of(cluster, options.payment, options.payout)
     with step_bar() as progress:
         payments = books.reopen(
-            cluster, options.payment, options.reason, whole_payout=options.all, progress=progress
+            cluster, payment_id, options.reason, whole_file=options.all, progress=progress
         )
     if options.json:
         print_json({"payments": [payment_as_json(each) for each in payments]})
@@ -221,6 +241,30 @@ def _reopen(cluster: Asker, _settings: Settings, options: argparse.Namespace) ->
             print(
                 f"payment {each.id} of {display(each.amount, each.currency)} to {each.owner} is {each.state}"
             )
+        if options.all:
+            _print_still_paid(cluster, payments[0].payout)
+
+
+def _print_still_paid(cluster: Asker, payout: str) -> None:
+    paid = [payment for payment in books.list_payments(cluster, payout) if payment.state == PaymentState.PAID]
+    if paid:
+        named = abridged([f"{payment.owner} ({payment.file or 'no file'})" for payment in paid])
+        print(printable(f"still paid: {named}"))
+
+
+def _account(cluster: Asker, _settings: Settings, options: argparse.Namespace) -> None:
+    before, after = books.set_account(
+        cluster, options.owner, options.account, holder=options.holder, is_shared=options.allow_shared
+    )
+    if options.json:
+        shown = {"owner": after.id, "name": after.name, "account": after.account, "holder": after.holder}
+        print_json(shown | {"before": before.account})
+        return
+
+    holder = f", in the name of {after.holder}" if after.holder else ""
+    print(printable(f"{after.name} ({after.id}) is paid to {after.account}{holder}"))
+    if after.account != before.account:
+        print(printable(f"the account was {before.account or 'empty'}: change it in your fleet file too"))
 
 
 def _print_owed(owner: str, owed: str, currency: str, options: argparse.Namespace) -> None:
@@ -295,6 +339,8 @@ def _advise_on_returns(cluster: Asker, found: Reconciliation, options: argparse.
     returned = [change.id for change in found.changes if change.state == PaymentState.RETURNED]
     if not options.dry_run and PayHistories(cluster).any_owed(LedgerClient(cluster).money.find(returned)):
         command = command_line(options.config, "payout", "NAME", "--owed")
+        correction = command_line(options.config, "money", "account", "OWNER", "ACCOUNT")
         print(
-            f"returned amounts are owed again: correct the accounts, then run `{command}` or the next payout"
+            f"returned amounts are owed again: correct the accounts with `{correction}`, then run "
+            f"`{command}` or the next payout"
         )

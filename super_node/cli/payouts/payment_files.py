@@ -92,13 +92,21 @@ def write(request: FileRequest, files: PaymentFiles) -> None:
                 write_private(Path(file), content)
 
 
-def lines(export: Export) -> Iterator[str]:
+def write_audit_copy(path: Path, content: bytes) -> None:
+    """Write the file, unless another file is in the way. Raises PaymentFileError."""
+    with _errors_of("audit-copy", path):
+        if path.exists() and not (path.is_file() and path.read_bytes() == content):
+            raise ValueError(f"{path} exists with different content: move it, or choose another name")
+        write_private(path, content)
+
+
+def lines(export: Export, verb: str = "wrote") -> Iterator[str]:
     """Describe the written files for people."""
     for file in export.files:
         what = f"{counted(file.payments, 'payment')}, {display(file.total, export.currency)}"
         if file.token:
             what += f", in the token {file.token}. Sign only if one token is worth 1 {export.currency}"
-        yield f"wrote {file.path}: {what}"
+        yield f"{verb} {file.path}: {what}"
     for each in export.left_out:
         yield f"not in any file: {each.owner}, {display(each.amount, export.currency)}: {each.reason}"
     yield from (f"warning: {each}" for each in export.warnings)

@@ -38,11 +38,14 @@ from super_node.cli.streams import make_stdout_private, print_csv
 from super_node.database.report import to_csv
 from super_node.ledger.points.payout_replies import PayoutDescription, PayoutStatus
 from super_node.ledger_client import LedgerClient
+from super_node.operations.payouts.audit_copy import audit_copy
 from super_node.operations.payouts.concern import Concern
 from super_node.operations.payouts.concerns import of_points, of_undoing
 from super_node.operations.payouts.payment_files import PaymentFileError
+from super_node.operations.payouts.periods import PREVIOUS, period_name, select_period
 from super_node.operations.payouts.points_payout import pay_points, preview_points, require_no_plan
-from super_node.operations.payouts.runs import Run, RunState, mark_paid, similar_payouts, undo
+from super_node.operations.payouts.review import unused_name
+from super_node.operations.payouts.runs import Run, RunState, check_period, mark_paid, similar_payouts, undo
 from super_node.operations.payouts.statements import StatementError
 from super_node.operations.settings import read_if_possible
 from super_node.pay.compute import PlanError
@@ -55,18 +58,26 @@ from super_node.runtime.formatting import printable
 from super_node.settings import Settings
 
 _HEAD = ("follower", "points")
+_PLACEHOLDER = "{period}"
+_PATHS = ("sepa", "safe", "paypal", "statements", "xlsx", "audit_copy")  # the options that may have it
 
 
 def add_options(parser: argparse.ArgumentParser) -> None:
     """Add the options of `super-node payout`."""
-    parser.usage = "%(prog)s [--period PERIOD | --owed] [options] NAME"
+    parser.usage = "%(prog)s [--period PERIOD | --owed] [options] [NAME]"
     parser.description = (
         "Pay the owners for a closed period, as in `payout 2027-11 --period 2027-11 --sepa november.xml`. "
         "With --owed, pay what the books owe. Without either, claim every service's points, and print them; "
         "that is refused if there is a pay plan. The command is idempotent: with the same NAME it "
         "resumes an interrupted payout or prints the same list again, and never pays twice."
     )
-    parser.add_argument("name", metavar="NAME", help="name of the payout, such as 2026-11")
+    parser.add_argument(
+        "name",
+        nargs="?",
+        metavar="NAME",
+        help="name of the payout, such as 2026-11 (default with --period: that of the period's payout, or "
+        "else the period's name)",
+    )
     add_config(parser)
     period_payout.add_options(parser.add_argument_group("what to pay"))
     _add_steps(parser.add_argument_group("before and after the payout"))
@@ -97,7 +108,9 @@ def add_options(parser: argparse.ArgumentParser) -> None:
 
 def _add_steps(group: OptionGroup) -> None:
     instead = group.add_mutually_exclusive_group()
-    instead.add_argument("--dry-run", action="store_true", help="print the list, and change nothing")
+    instead.add_argument(
+        "--dry-run", action="store_true", help="print the list, change nothing, and write no payment file"
+    )
     instead.add_argument(
         "--undo",
         action="store_true",
@@ -114,6 +127,13 @@ def _add_steps(group: OptionGroup) -> None:
         action="store_true",
         help="recompute the payout that another user has made, and approve its export",
     )
+    instead.add_argument(
+        "--audit-copy",
+        type=Path,
+        metavar="FILE",
+        help="write the exported payment files, even paid ones, into one text file that no bank accepts; "
+        "changes nothing",
+    )
     group.add_argument(
         "--on",
         type=parse_date,
@@ -121,10 +141,17 @@ def _add_steps(group: OptionGroup) -> None:
         help="with --paid, the day on which the money was sent (default: today)",
     )
     group.add_argument(
+        "--unattended",
+        action="store_true",
+        help="for cron, with --period: if there is any concern, make no payout and no file, and exit with 1; "
+        "never write a file a second time, and succeed if the payout is already exported or paid",
+    )
+    group.add_argument(
         "--yes",
         action="store_true",
-        help="answer yes to the question before an approval, or before a step that pays twice if the money "
-        "was already sent; without a terminal, such a step fails otherwise",
+        help="answer yes to the question before an approval, before a step that pays twice if the money was "
+        "already sent, or before a file pays an account that has returned a payment; without a terminal, "
+        "such a step fails otherwise",
     )
 
 
@@ -132,7 +159,6 @@ def run(options: argparse.Namespace) -> int:
     """Print the list to pay. Return 0, 1 if it is not complete, or 2 for options that contradict each other.
     Raises ConfigError."""
     settings = client_settings(options.config)
-    name = options.name
     try:
         _check_options(options)
         if options.json:
@@ -140,7 +166,12 @@ def run(options: argparse.Namespace) -> int:
         warn_if_empty(options.config, settings)
         with gc_paused(), connect(settings, RETRY_S) as cluster:
             warn_if_superseded(read_if_possible(cluster))
+            _fill_in_period(cluster, options)
+            name = options.name
             existing = LedgerClient(cluster).reward.find_payout(name)
+            if options.audit_copy:
+                _write_audit_copy(cluster, options, existing)
+                return 0
             if not (options.undo or options.paid or options.approve):
                 _warn_of_similar_names(cluster, name)
             _check_fit(options, existing)
@@ -180,6 +211,8 @@ def _check_options(options: argparse.Namespace) -> None:
         )
     if changes_state and (given := period_payout.given_options(options)):
         raise _UsageError(f"--undo, --paid and --approve only change the payout's state: omit {given[0]}")
+    if options.audit_copy and (period_payout.given_options(options) or options.csv or options.xlsx):
+        raise _UsageError("--audit-copy writes one file that has all formats: omit the other files")
     if options.on and not options.paid:
         raise _UsageError("--on is the day on which the money was sent: add --paid")
     if options.owed and options.period:
@@ -190,10 +223,44 @@ def _check_options(options: argparse.Namespace) -> None:
         raise _UsageError("a period's payout always has the back pay: omit --back-pay, or add --owed")
     if options.reissue and not payment_files.requested(options).names:
         raise _UsageError("--reissue writes a payment file again: add --sepa, --safe or --paypal")
-    if options.dry_run and payment_files.requested(options).names:
-        raise _UsageError("a dry run writes no payment file, because a bank would execute it: omit --dry-run")
+    if options.name is None and options.period is None:
+        raise _UsageError("give the payout's NAME, or --period")
+    if options.unattended and (changes_state or options.yes or options.reissue or not options.period):
+        raise _UsageError(
+            "--unattended only makes and exports a period's payout: give --period, and omit --yes, "
+            "--reissue, --undo, --paid and --approve"
+        )
+    if options.period is None and (templates := _with_placeholder(options)):
+        raise _UsageError(f"--{templates[0].replace('_', '-')} has {_PLACEHOLDER}: add --period")
     if options.period is not None and not options.period.strip():
         raise _UsageError("--period is empty: give a period such as 2026-12")
+
+
+def _with_placeholder(options: argparse.Namespace) -> list[str]:
+    return [option for option in _PATHS if _PLACEHOLDER in str(getattr(options, option))]
+
+
+def _fill_in_period(cluster: Asker, options: argparse.Namespace) -> None:
+    """Replace `previous`, a missing name and the placeholder in paths. The period is looked up only once, so
+    that all of them agree even at midnight."""
+    if options.period is None:
+        return
+    templates = _with_placeholder(options)
+    if not (
+        templates or options.name is None or options.unattended or period_name(options.period) == PREVIOUS
+    ):
+        return
+
+    period = select_period(LedgerClient(cluster).period.all_periods(), options.period)
+    options.period = period.name
+    for option in templates:
+        setattr(options, option, Path(str(getattr(options, option)).replace(_PLACEHOLDER, period.name)))
+
+    if options.name is not None:
+        return
+    if not period.payout and (options.undo or options.paid or options.approve or options.audit_copy):
+        raise ClusterError(f"period {period.name} has no payout: see `payouts`")
+    options.name = period.payout or unused_name(cluster, period.name)
 
 
 def _check_fit(options: argparse.Namespace, existing: PayoutDescription | None) -> None:
@@ -216,6 +283,20 @@ def _check_fit(options: argparse.Namespace, existing: PayoutDescription | None) 
         raise ClusterError(
             f"payout '{existing.name}' is not complete: repeat its command with --owed, or undo it"
         )
+
+
+def _write_audit_copy(
+    cluster: Asker, options: argparse.Namespace, existing: PayoutDescription | None
+) -> None:
+    if existing is None:
+        raise ClusterError(f"there is no payout '{options.name}': `payouts` lists them")
+    check_period(existing, options.period)
+
+    payment_files.write_audit_copy(options.audit_copy, audit_copy(cluster, existing))
+    if options.json:
+        print_json({"payout": existing.name, "audit_copy": str(options.audit_copy)})
+    else:
+        print(printable(f"wrote {options.audit_copy}: a copy of the payment files that no bank accepts"))
 
 
 def _warn_of_similar_names(cluster: Asker, name: str) -> None:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import argparse
 import os
 import sys
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from contextlib import closing
 from functools import partial
 from typing import Any
@@ -14,6 +14,7 @@ from super_node.cli.options import OptionGroup, command_line
 from super_node.cli.output import print_json, print_table, step_bar
 from super_node.cli.payouts import payment_files, statements
 from super_node.cli.payouts.common import (
+    DeclinedError,
     concerns_as_json,
     confirm,
     payment_as_json,
@@ -34,14 +35,16 @@ from super_node.ledger.money.payment_states import PaymentState
 from super_node.ledger.money.payments import Line
 from super_node.ledger.points.payout_replies import PayoutDescription
 from super_node.operations.pay_histories import PayHistories
-from super_node.operations.payouts import approvals, changes, downloads, exports, money_list
-from super_node.operations.payouts.concern import Concern
-from super_node.operations.payouts.concerns import before_paying, with_files
+from super_node.operations.payouts import approvals, changes, downloads, exports, money_list, unattended
+from super_node.operations.payouts.concern import Concern, ConcernCode
+from super_node.operations.payouts.concerns import before_paying, with_doubts, with_files
 from super_node.operations.payouts.downloads import list_notes
 from super_node.operations.payouts.owed_payout import pay_owed
 from super_node.operations.payouts.payment_files import Export, FileRequest
 from super_node.operations.payouts.period_payout import PeriodPayout, pay_period, with_books
 from super_node.operations.payouts.periods import period_name
+from super_node.operations.payouts.review import read_payout
+from super_node.operations.payouts.runs import fingerprint
 from super_node.operations.payouts.statements import assemble_statements
 from super_node.operations.settings import Shared, read_if_possible
 from super_node.pay.currency_units import display
@@ -51,6 +54,7 @@ from super_node.pay.variables import PlanVariables
 from super_node.raft.formatting import counted
 from super_node.runtime.asking import Asker
 from super_node.runtime.formatting import printable
+from super_node.runtime.wording import abridged
 from super_node.settings import Settings
 from super_node.settings.shared import keys_in, with_values
 
@@ -61,7 +65,8 @@ def add_options(parser: OptionGroup) -> None:
         "--period",
         metavar="PERIOD",
         help="pay money for a closed period, under its pay plan: such as 2026-12, "
-        "2026-W52 or 2026-12-24, or `current` with --dry-run",
+        "2026-W52, 2026-12-24 or `previous`, or `current` with --dry-run; its name replaces `{period}` in "
+        "the names of files",
     )
     parser.add_argument("--pool", metavar="AMOUNT", help="share this amount instead of the plan's pool")
     parser.add_argument(
@@ -94,25 +99,35 @@ def run(
 
     Raises the errors of pay_period, DeclinedError, SpreadsheetError and StatementError."""
     name, request = options.name, payment_files.requested(options)
+    if options.unattended and options.dry_run and existing and existing.complete_at:
+        _preview_unattended_repeat(cluster, settings, request, existing)
+        return
     kind = "dry run of payout" if options.dry_run else "payout"
     payment_files.check_paths(request, name, new=existing is None)
     if options.xlsx is not None:
         check_target(options.xlsx, f"{kind} {name}")
     if options.statements is not None:
         statements.check(options.statements, name, dry_run=options.dry_run)
-    if existing is None and not options.dry_run:
+    if existing is None and not (options.dry_run or options.unattended):
         _confirm_paying_again(cluster, options)
     shared = read_if_possible(cluster)
     variables = read_variables(options.config, settings.payouts)
     settings, request = _with_shared(shared, settings, request)
-    payout = _pay(cluster, settings, options, existing, variables)
+    pay = partial(_pay, cluster, settings, options, existing, variables)
+    if options.unattended:
+        payout, request = _pay_unattended(cluster, settings, options, request, existing, pay)
+    else:
+        payout = pay(dry_run=options.dry_run)
     _print(cluster, options, kind, payout)
     review = _review(cluster, options, payout)
     found = review.concerns + review.actions
     if options.approve:
         payout = _approve(cluster, settings, options, payout)
     export = None
-    if request.names:
+    if request.names and options.dry_run:
+        planned = exports.preview_files(cluster, settings.payouts, payout, request)
+        _print_lines(options, payment_files.lines(planned, verb="would write"))
+    elif request.names:
         export, found = _write_payment_files(cluster, settings, options, payout, request, found)
         _print_lines(options, payment_files.lines(export))
     has_lists = options.json or options.csv or options.xlsx
@@ -142,6 +157,49 @@ def run(
         print_json(shown | money_list.json_fields(payout.period, payout.plan, payout.listed))
     elif payout.run.to_pay and not options.csv:
         _print_next_steps(options, payout)
+
+
+def _pay_unattended(
+    cluster: Asker,
+    settings: Settings,
+    options: argparse.Namespace,
+    request: FileRequest,
+    existing: PayoutDescription | None,
+    pay: Callable[..., PeriodPayout],
+) -> tuple[PeriodPayout, FileRequest]:
+    """Return the payout, and the files to write. Raises DeclinedError instead if there is a concern."""
+    is_made = existing is not None and existing.complete_at is not None
+    payout = pay(dry_run=not is_made)
+    request = _check_unattended(cluster, settings, request, payout)
+    if not (is_made or options.dry_run):
+        payout = pay(dry_run=False, reviewed=fingerprint(payout.result))
+        request = unattended.files_to_write(request, payout)  # another run may have been faster
+    return payout, request
+
+
+def _preview_unattended_repeat(
+    cluster: Asker, settings: Settings, request: FileRequest, existing: PayoutDescription
+) -> None:
+    """An ordinary dry run would compute the period again, although the job only reads its payout."""
+    payout = read_payout(cluster, settings.payouts, existing)
+    request = _check_unattended(cluster, settings, request, payout)
+    files = ", ".join(request.names.values()) or "no payment file"
+    print(printable(f"payout {payout.name}: {payout.run.note}; would write {files}"), file=sys.stderr)
+
+
+def _check_unattended(
+    cluster: Asker, settings: Settings, request: FileRequest, payout: PeriodPayout
+) -> FileRequest:
+    with step_bar() as progress:
+        request, obstacles = unattended.plan_run(cluster, settings.payouts, payout, request, progress)
+    if obstacles:
+        print_concerns(obstacles)
+        undone = "No file was written" if payout.recorded else "No payout was made"
+        raise DeclinedError(
+            f"of {counted(len(obstacles), 'concern')}. {undone}: review period {payout.period.name} in the "
+            "browser, or run this command without --unattended"
+        )
+    return request
 
 
 def _confirm_paying_again(cluster: Asker, options: argparse.Namespace) -> None:
@@ -227,11 +285,15 @@ def _pay(
     options: argparse.Namespace,
     existing: PayoutDescription | None,
     variables: PlanVariables,
+    *,
+    dry_run: bool,
+    reviewed: str | None = None,
 ) -> PeriodPayout:
     with step_bar() as progress:
         given = {
             "files": payment_files.requested(options),
-            "dry_run": options.dry_run,
+            "dry_run": dry_run,
+            "reviewed": reviewed,
             "mark_paid": options.paid,
             "paid_on": options.on,
         }
@@ -280,17 +342,29 @@ def _write_payment_files(
 ) -> tuple[Export, list[Concern]]:
     """Return what was written, and the concerns including those about the files."""
     with step_bar() as progress:
-        draft = exports.draft_files(cluster, settings.payouts, payout, request, progress)
+        draft = with_doubts(
+            cluster, exports.draft_files(cluster, settings.payouts, payout, request, progress)
+        )
     payment_files.check_room(request, draft.files)
     found = with_files(printed, draft, settings.payouts)
     elsewhere = {*(each.text for each in printed), *draft.files.export.warnings}
     print_concerns(each for each in found if each.text not in elsewhere)
     if draft.doubts:
-        confirm("Write this file?", is_answered=options.yes)
+        confirm(_question_about(draft.doubts), is_answered=options.yes)
     with step_bar() as progress:
         files = exports.record_files(cluster, settings.payouts, draft, progress)
     payment_files.write(request, files)
     return files.export, with_files(printed, draft._replace(files=files), settings.payouts)
+
+
+def _question_about(doubts: Iterable[Concern]) -> str:
+    owners: list[str] = []
+    for doubt in doubts:
+        if doubt.code == ConcernCode.FAILED_ACCOUNT:
+            owners += doubt.owners
+    if owners:
+        return f"Write this file, although an earlier payment to the account of {abridged(owners)} failed?"
+    return "Write this file?"
 
 
 def _write_lists(

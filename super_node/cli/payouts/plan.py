@@ -21,7 +21,7 @@ from super_node.raft.settings import ConfigError
 from super_node.remote.cluster import ClusterError, connect
 from super_node.remote.link import client_settings
 from super_node.runtime.formatting import printable, utc_minute
-from super_node.runtime.wording import abridged
+from super_node.runtime.wording import abridged, user_label
 from super_node.settings import read_config
 
 _APPROVAL = "A second user must approve each payout."
@@ -33,7 +33,9 @@ def add_options(parser: argparse.ArgumentParser) -> None:
     subcommands = parser.add_subparsers(dest="subcommand", required=True, metavar="SUBCOMMAND")
     show = subcommands.add_parser("show", help="show a period's plan, and who set it")
     show.description = "Show a period's plan, and who set it."
-    show.add_argument("--period", metavar="PERIOD", help="such as 2026-12 (default: the running period)")
+    show.add_argument(
+        "--period", metavar="PERIOD", help="such as 2026-12 or `previous` (default: the running period)"
+    )
     change = subcommands.add_parser("set", help="change the plan without a restart")
     change.description = "Replace the whole plan from a period on, until a plan that begins later."
     change.add_argument("file", type=Path, metavar="FILE", help="a YAML file with a section `payouts`")
@@ -53,6 +55,9 @@ def run(options: argparse.Namespace) -> int:
     """Return 0, or 1 if a request fails. Raises ConfigError."""
     settings = client_settings(options.config)
     warn_if_empty(options.config, settings)
+    if options.period is not None and not options.period.strip():
+        option = "--from" if options.subcommand == "set" else "--period"
+        raise ConfigError(option, "is empty: give a period such as 2026-12", "plan")
     if options.subcommand == "set" and not options.file.exists():
         raise ConfigError("", "does not exist: give a YAML file with a section `payouts`", str(options.file))
     try:
@@ -96,7 +101,9 @@ def _show(planned: PeriodPlan, *, as_json: bool) -> None:
         print(f"period {planned.period} has no plan: its payout takes the plan from the payer's config.yaml")
     else:
         print(printable(f"period {planned.period}: {in_words(plan, change.unit)}"))
-        print(printable(f"from {change.period} on; set by {change.user} on {utc_minute(change.at)}"))
+        print(
+            printable(f"from {change.period} on; set by {user_label(change.user)} on {utc_minute(change.at)}")
+        )
     if planned.approval:
         print(_APPROVAL)
     if planned.next_period:

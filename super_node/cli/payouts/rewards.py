@@ -91,7 +91,7 @@ def add_options(parser: argparse.ArgumentParser) -> None:
         "--period",
         metavar="PERIOD",
         help="instead, report a pay period as `payout` sees it, which needs no MongoDB: such as 2026-12, "
-        "2026-W52, 2026-12-24 or `current`",
+        "2026-W52, 2026-12-24, `current` or `previous`",
     )
 
 

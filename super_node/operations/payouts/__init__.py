@@ -9,8 +9,11 @@
     review.py          reads a payout before and after it is made, and changes nothing
     concerns/          what a payer must know: start with `concerns`; concern.py has the type and the codes
     approvals.py       approves a payout and its token
+    unattended.py      what a cron job may do
     exports.py         drafts and records its payment files
     payment_files.py   assigns payments to the files for a bank or a wallet
+    file_contents.py   groups payments by the file that has sent them
+    audit_copy.py      the recorded files as a text that no bank accepts
     statements.py      the owners' statements, from statement_facts.py and movements.py, and the record
     downloads.py       each of a payout's files as one download
     money_list.py      a period's payout as rows or JSON

@@ -58,9 +58,9 @@ class Download(NamedTuple):
     media_type: str
 
 
-def file_name(payout: PeriodPayout, ending: str) -> str:
+def file_name(payout: str, ending: str) -> str:
     """Return a name that every file system takes."""
-    return f"payout-{re.sub('[^A-Za-z0-9]+', '-', payout.name).strip('-')}-{ending}"
+    return f"payout-{re.sub('[^A-Za-z0-9]+', '-', payout).strip('-')}-{ending}"
 
 
 def latest_export(books: BookedPayout | None, form: str) -> ListedTransaction | None:
@@ -216,7 +216,7 @@ def with_details(
 def file_request(payout: PeriodPayout, form: str, execute_on: date | None, *, reissue: bool) -> FileRequest:
     """Return the request for one format."""
     extension = "xml" if form == "sepa" else "csv"
-    name = file_name(payout, f"{form}.{extension}")
+    name = file_name(payout.name, f"{form}.{extension}")
     return FileRequest(names={form: name}, execute_on=execute_on, reissue=reissue, may_be_retry=False)
 
 
@@ -233,7 +233,7 @@ def drafted_file(draft: Draft) -> Download:
     """As `payment_file`, for a download that is already recorded."""
     ((form, contents),) = draft.files.contents.items()
     if len(contents) > 1:
-        return _archive(file_name(draft.payout, f"{form}.zip"), contents.items())
+        return _archive(file_name(draft.payout.name, f"{form}.zip"), contents.items())
 
     name, content = next(iter(contents.items()))
     return Download(name, content, "application/xml" if form == "sepa" else "text/csv")
@@ -264,7 +264,7 @@ def list_file(cluster: Asker, payout: PeriodPayout) -> Download:
     )
     to_xlsx(content, f"payout {payout.name}", money_list.HEAD, rows, list_notes("payout", payout))
     ending = "list-not-approved.xlsx" if payout.needs_approval else "list.xlsx"
-    return Download(file_name(payout, ending), content.getvalue(), XLSX)
+    return Download(file_name(payout.name, ending), content.getvalue(), XLSX)
 
 
 def balances_file(totals: Iterable[OwnerTotals], year: int | None) -> Download:
@@ -287,7 +287,7 @@ def statements_file(payout: PeriodPayout, statements: PayoutStatements) -> Downl
     if statements.warnings:
         files.append(("WARNINGS.txt", "\n".join(statements.warnings).encode()))
     pages = ((file.name, file.content) for file in statements.files)
-    return _archive(file_name(payout, "statements.zip"), chain(files, pages))
+    return _archive(file_name(payout.name, "statements.zip"), chain(files, pages))
 
 
 def _archive(name: str, files: Iterable[tuple[str, bytes]]) -> Download:

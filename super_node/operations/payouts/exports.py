@@ -24,25 +24,28 @@ from super_node.ledger.money.book_replies import (
     Recipient,
 )
 from super_node.ledger.money.journal import ENTRIES_A_PAGE, WITH_OWN_IDS, PaymentFile
+from super_node.ledger.money.journal_kinds import JournalAction
 from super_node.ledger.money.payment_states import PaymentState
 from super_node.ledger_client import LedgerClient
 from super_node.operations.pay_histories import PayHistories
 from super_node.operations.payouts import approvals, payment_files, runs, token_accounts
 from super_node.operations.payouts.concern import Concern, ConcernCode, warning
+from super_node.operations.payouts.file_contents import NO_FILE, by_file
 from super_node.operations.payouts.lookups import recorded_details
 from super_node.operations.payouts.payment_files import (
-    FORMATS,
+    Export,
     FileRequest,
     LeftOut,
     PaymentFileError,
     PaymentFiles,
+    format_of,
 )
 from super_node.operations.payouts.period_payout import PeriodPayout, with_books
 from super_node.pay import safe, sepa
 from super_node.pay.transfers import PaymentOrder, Transfer
 from super_node.runtime.asking import Asker, NoPermissionError
 from super_node.runtime.progress import Progress, quiet
-from super_node.runtime.wording import abridged, moment_label, owner_label, payout_label, worded
+from super_node.runtime.wording import abridged, moment_label, owner_label, payout_label, user_label, worded
 from super_node.settings import PayoutSettings
 
 # The keys of `payouts` that each format's files depend on.
@@ -108,6 +111,19 @@ def draft_files(
     return draft
 
 
+def preview_files(
+    cluster: Asker, settings: PayoutSettings, preview: PeriodPayout, request: FileRequest
+) -> Export:
+    """Describe the files that a dry run's payout would have. Raises ClusterError and PaymentFileError."""
+    rows = preview.result.payments
+    transfers = [Transfer(row.owner, row.name, row.account, row.amount) for row in rows]
+    contracts = token_accounts.contracts_among(cluster, [row.account for row in rows], None, settings.token)
+    payment_files.check_payments(request, preview.result, contracts)
+
+    order = request.order(preview.name, preview.period.name, preview.plan.currency, 0, settings)
+    return payment_files.assemble(request, order, transfers, contracts=contracts).export
+
+
 def _draft_booked(
     cluster: Asker, payout: PeriodPayout, request: FileRequest, order: PaymentOrder, contracts: Container[str]
 ) -> Draft:
@@ -116,6 +132,7 @@ def _draft_booked(
 
     # A format that was exported before is either repeated or reissued. It takes no further payments.
     latest = _latest_exports(payout.books, request)
+    _refuse_paid_formats(cluster, payout, request)
     repeated = {}
     for format_name, export in latest.items():
         if to_repeat := _to_repeat(payout, request, order, export):
@@ -127,10 +144,10 @@ def _draft_booked(
     already_exported: dict[str, tuple[PaymentOrder, Sequence[Transfer]]] = {}
     for format_name in sorted(latest.keys() - repeated):
         reissued = _exported_in(payout, format_name)
-        _check_reissue(payout, request.names[format_name], reissued)
+        _check_reissue(request.names[format_name], reissued)
         already_exported[format_name] = (order, _transfers(reissued))
     for format_name, export in repeated.items():
-        already_exported[format_name] = _as_recorded(cluster, order, export)
+        already_exported[format_name] = as_recorded(cluster, order, export)
         _check_copy(payout, format_name, *already_exported[format_name])
 
     # The other formats take the payments that no file has yet.
@@ -167,7 +184,7 @@ def _check_payments(cluster: Asker, draft: Draft, contracts: Container[str]) -> 
     payout = draft.payout
     payees = {transfer.owner for transfer in draft.files.all_transfers}
     if not payees:
-        _refuse_paid(payout, payout.payments if all(map(_is_paid, payout.payments)) else [])
+        _refuse_paid(cluster, payout, payout.payments if all(map(_is_paid, payout.payments)) else [])
         raise PaymentFileError(payment_files.why_no_file(draft.files.export.left_out))
 
     payments = [payment for payment in payout.payments if payment.owner in payees]
@@ -190,12 +207,12 @@ def _check_copy(
     payments = [payment for payment in payout.payments if payment.owner in payees]
     exported = _exported_in(payout, format_name)
     if not all(map(_may_send, payments)):
-        _check_reissue(payout, "this file", exported)
+        _check_reissue("this file", exported)
         settled = [payment for payment in payments if not _may_send(payment)]
         fix = worded("add --reissue, with a new file name", page="reissue the file")
         raise PaymentFileError(
             f"the file has payments that are paid or returned: {_named(settled)}. If the other payments "
-            f"were not sent, {fix}"
+            f"were not sent, {fix}. {_about_audit_copy()}"
         )
 
     if format_name == "safe":
@@ -206,17 +223,52 @@ def _check_copy(
             raise PaymentFileError(f"in the recorded file, {error}. {fix}") from error
 
 
-def _refuse_paid(payout: PeriodPayout, paid: Sequence[ListedPayment]) -> None:
-    """Raise PaymentFileError for a file that could only have these paid payments."""
+def _refuse_paid_formats(cluster: Asker, payout: PeriodPayout, request: FileRequest) -> None:
+    """Raise PaymentFileError if a requested format was exported, and has only paid payments left."""
+    paid = []
+    paid_formats = []
+    for format_name in request.names:
+        exported = _exported_in(payout, format_name)
+        if any(map(_is_paid, exported)) and not any(payment.state.is_open for payment in exported):
+            paid += filter(_is_paid, exported)
+            paid_formats.append(format_name)
+
+    # Whoever repeats the month's command for one file must not be told to reopen the others.
+    open_formats = {format_of(payment.account) for payment in payout.payments if payment.state.is_open}
+    if paid and not (open_formats - {*paid_formats}).isdisjoint(request.names):
+        raise PaymentFileError(f"{_paid_again(payout, paid)}: omit --{' and --'.join(paid_formats)}")
+    _refuse_paid(cluster, payout, paid)
+
+
+def _refuse_paid(cluster: Asker, payout: PeriodPayout, paid: Sequence[ListedPayment]) -> None:
+    """Raise PaymentFileError for files that could only have these paid payments."""
     if not paid:
         return
+    assert payout.books is not None
+
+    steps = []
+    for file, payments in by_file(cluster, payout.books, paid).items():
+        condition = "the money was not sent" if file == NO_FILE else f"{file.name} was not executed"
+        payment = next((marked for marked in payments if marked.action == JournalAction.SETTLE), payments[0])
+        steps.append(f"If {condition}, run `money reopen {payment.id} --all --reason TEXT` first.")
+    steps.append("To pay what is owed now, run `payout NAME --owed` with a new name.")
     fix = worded(
-        f"To pay what is owed now, run `payout NAME --owed` with a new name. If the money was not sent, run "
-        f"`money reopen {paid[0].id} --all --reason TEXT` first",
-        page="If the money was not sent, choose “Change” beside a payment first",
+        " ".join(steps), page="If this file was not executed, choose “Change” beside one of them first."
     )
-    raise PaymentFileError(
-        f"a file of {payout_label(payout.name)} would pay again what is already paid: {_named(paid)}. {fix}"
+
+    if payout.books.exports:
+        fix += f" {_about_audit_copy()}"
+    raise PaymentFileError(f"{_paid_again(payout, paid)}. {fix.removesuffix('.')}")
+
+
+def _paid_again(payout: PeriodPayout, paid: Sequence[ListedPayment]) -> str:
+    return f"a file of {payout_label(payout.name)} would pay again what is already paid: {_named(paid)}"
+
+
+def _about_audit_copy() -> str:
+    return worded(
+        "For a copy that no bank accepts, run `payout NAME --audit-copy FILE`",
+        page="The payout's page has an audit copy, which no bank accepts",
     )
 
 
@@ -321,7 +373,7 @@ def _issue(cluster: Asker, payout: PeriodPayout, request: FileRequest, order: Pa
 
     has_own_id = all(export.file == latest.file for export in exports if export.issue == latest.issue)
     if request.may_be_retry and has_own_id and latest.file == _file(request, order, "sepa"):
-        _, recorded_transfers = _as_recorded(cluster, order, latest)
+        _, recorded_transfers = as_recorded(cluster, order, latest)
         if _transfers(_exported_in(payout, "sepa")) == recorded_transfers:
             return latest.issue
     return latest.issue + 1
@@ -363,7 +415,7 @@ def overdrawn(
     return Concern(ConcernCode.OVERDRAWN, text, [payment.owner for payment in payments])
 
 
-def _check_reissue(payout: PeriodPayout, file: str, exported: Sequence[ListedPayment]) -> None:
+def _check_reissue(file: str, exported: Sequence[ListedPayment]) -> None:
     """Raise PaymentFileError unless the open ones among a format's exported payments can be reissued.
 
     A new file must not have a replaced account, and without that payment, --paid would mark what was never
@@ -376,7 +428,6 @@ def _check_reissue(payout: PeriodPayout, file: str, exported: Sequence[ListedPay
         )
 
     if not any(map(_may_send, exported)):
-        _refuse_paid(payout, [payment for payment in exported if _is_paid(payment)])
         raise PaymentFileError(
             f"no payment is left for {file}, because all are returned"
             + worded(": `payout NAME --owed` with a new name pays them", page="")
@@ -426,7 +477,7 @@ def _has_other_payer(order: PaymentOrder, format_name: str, recorded: PayoutSett
 def _exported_in(payout: PeriodPayout, format_name: str) -> list[ListedPayment]:
     """Return the payments that a recorded file of this format has."""
     exported = [payment for payment in payout.payments if payment.file is not None]
-    return [payment for payment in exported if FORMATS[format_name].ACCOUNT.fullmatch(payment.account)]
+    return [payment for payment in exported if format_of(payment.account) == format_name]
 
 
 def _transfers(payments: Iterable[ListedPayment]) -> list[Transfer]:
@@ -454,9 +505,10 @@ def _file(request: FileRequest, order: PaymentOrder, format_name: str) -> Paymen
     )
 
 
-def _as_recorded(
+def as_recorded(
     cluster: Asker, order: PaymentOrder, export: ListedTransaction
 ) -> tuple[PaymentOrder, Sequence[Transfer]]:
+    """Return all that an export's files depend on. Raises ClusterError and PaymentFileError."""
     assert export.file is not None
     try:
         settings = msgspec.json.decode(export.file.settings, type=PayoutSettings)
@@ -482,13 +534,13 @@ def _repeat_warnings(
     """Yield the warnings for a file that repeats an earlier export (is_same) or replaces it."""
     assert earlier.file is not None
     earlier_export = (
-        f"the export that {earlier.user} made on {moment_label(earlier.at)} ({earlier.file.name})"
+        f"the export that {user_label(earlier.user)} made on {moment_label(earlier.at)} ({earlier.file.name})"
     )
     relation = "repeats" if is_same else "replaces"
     yield worded(
         f"{file.name} {relation} {earlier_export}: the bank must execute it only once",
-        page=f"this file was already downloaded by {earlier.user} on {moment_label(earlier.at)}. Continue "
-        "only if that copy has not been executed and never will be, or the owners may be paid twice",
+        page=f"this file was already downloaded by {user_label(earlier.user)} on {moment_label(earlier.at)}. "
+        "Continue only if that copy has not been executed and never will be, or the owners may be paid twice",
     )
     if is_same and file.settings != earlier.file.settings:
         advice = worded(": --reissue takes those of the settings", page="")

@@ -9,6 +9,7 @@ import msgspec
 
 from super_node.ledger.enrollment.owner_replies import ListedOwner
 from super_node.ledger.money.journal import decimals_of, exact, is_zero, rounded_down
+from super_node.ledger.money.payments import UNOWNED
 from super_node.ledger.money.period_replies import ListedPeriod
 from super_node.ledger.points.payout_replies import PayoutDescription
 from super_node.ledger_client import LedgerClient
@@ -137,7 +138,12 @@ def _ids(cluster: Asker, typed: Collection[str]) -> set[str]:
     """Return the ids of the owners with these ids or names."""
     if not typed:
         return set()
-    owners = LedgerClient(cluster).owner.list_all()
+    client = LedgerClient(cluster)
+    for name in typed:
+        if name.startswith(UNOWNED) and not client.money.all_balances(owner=name):
+            raise ClusterError(f"the books have no balance of {name!r}")
+
+    owners = client.owner.list_all()
     return {owner_id(owners, name) for name in typed}
 
 
@@ -154,7 +160,9 @@ def _plan(cluster: Asker, settings: PayoutSettings, typed: str | None, selected:
     if typed is None and len(owed_in) > 1:
         how = worded("with --currency", page="in the list of payouts")
         raise ClusterError(f"money is owed in {' and '.join(sorted(owed_in))}: choose one {how}")
-    currency, decimals = choose_currency(cluster, settings, typed or next(iter(owed_in), None))
+    currency, decimals = choose_currency(
+        cluster, settings, next(iter(owed_in), None) if typed is None else typed
+    )
 
     # Named owners also get what an earlier plan has credited below today's smallest unit.
     if selected:
@@ -198,7 +206,8 @@ def _payments(
     if without_account:
         named = abridged(list(without_account.values()))
         fix = worded(
-            "give each an account, or use `money move`", page="an operator must give each an account"
+            "give each an account with `money account`, or use `money move`",
+            page="an operator must give each an account",
         )
         text = f"without an account, and so not paid: {named}; {fix}"
         warnings.append(warning(ConcernCode.NO_ACCOUNT, text, without_account))

@@ -37,6 +37,11 @@ class FileRequest(NamedTuple):
     inherited: Collection[str] = ()  # keys that the user has not given, and that therefore correct no file
     may_be_retry: bool = True  # a command can be repeated, but a form applies only once
 
+    def only(self, formats: Container[str]) -> FileRequest:
+        """Return the request without the other formats."""
+        names = {name: file for name, file in self.names.items() if name in formats}
+        return self._replace(names=names, execute_on=self.execute_on if "sepa" in names else None)
+
     def order(
         self, payout: str, period: str, currency: str, begun_at_ms: int, settings: PayoutSettings
     ) -> PaymentOrder:
@@ -120,7 +125,14 @@ def check(
         try:
             check_format(name, settings, plan, origin)
         except ValueError as error:
-            raise PaymentFileError(worded(f"--{name}: {error}", page=str(error))) from error
+            raise PaymentFileError(worded(f"--{name}: {_with_fix(error)}", page=str(error))) from error
+
+
+def _with_fix(error: ValueError) -> str:
+    if not isinstance(error, PayerError):
+        return str(error)
+    commands = [f"`settings set payouts.{key} VALUE`" for key in (error.key, *error.other_keys)]
+    return f"{error}. Use {' and '.join(commands)}"
 
 
 def check_format(name: str, settings: PayoutSettings, plan: Plan, origin: PlanOrigin) -> None:
@@ -210,15 +222,25 @@ def _add_files(files: PaymentFiles, name: str, first: str, order: PaymentOrder) 
     export = files.export
     files.contents[name] = {}
     for number, part in enumerate(parts(FORMATS[name], transfers), 1):
-        file = first
-        if number > 1:
-            file = str(PurePath(first).with_stem(f"{PurePath(first).stem}-{number}"))
+        file = part_name(first, number)
         files.contents[name][file] = FORMATS[name].encode(order, number, part)
         token = order.settings.token if name == "safe" else None
         export.files.append(FileSummary(name, file, len(part), total_of(part), token))
 
     if not transfers:
         export.warnings.append(f"{first} was not written: no payment fits --{name}")
+
+
+def part_name(first: str, number: int) -> str:
+    """Return the name of a format's file with this number, which is counted from 1."""
+    if number == 1:
+        return first
+    return str(PurePath(first).with_stem(f"{PurePath(first).stem}-{number}"))
+
+
+def format_of(account: str) -> str:
+    """Return the format for this kind of account; "" if there is none."""
+    return next((name for name, form in FORMATS.items() if form.ACCOUNT.fullmatch(account)), "")
 
 
 def _assign(
@@ -235,7 +257,7 @@ def _assign(
         if not Decimal(payment.amount):
             continue
 
-        name = next((name for name, form in FORMATS.items() if form.ACCOUNT.fullmatch(payment.account)), "")
+        name = format_of(payment.account)
         if payment.account.startswith(OTHER):
             reason = "its account is paid by hand, from the list"
         elif not name:  # the payout was restored from a list without accounts

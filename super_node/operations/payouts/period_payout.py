@@ -516,11 +516,17 @@ def _refuse_other_plan(
 def _plan_note(
     settlement: Settlement, settings: PayoutSettings, pool: str | None, variables: PlanVariables, frozen: Plan
 ) -> str:
+    is_given = pool is not None or bool(variables.keys)
+    if not is_given and settlement.period_plan and settlement.period_plan.plan:
+        return ""
+
     try:
         is_same = _choose_plan(settlement, settings, pool, variables).plan == frozen
     except ConfigError:
         is_same = pool is None
-    return "" if is_same else ". The plan is that of the first run, not the one given now"
+    if is_same:
+        return ""
+    return f". The plan is that of the first run, not the one {'given now' if is_given else 'in config.yaml'}"
 
 
 def check_files(cluster: Asker, files: FileRequest, settings: PayoutSettings, result: PayoutResult) -> None:

@@ -20,6 +20,7 @@ from super_node.runtime.progress import Progress, quiet
 from super_node.settings import PayoutSettings
 
 CURRENT = "current"
+PREVIOUS = "previous"
 CLOSING_WAIT_S = 180.0
 REPORT_HEAD = ("follower", "owners", "weight", *Totals().shown(), "points")
 _POLL_S = 0.2
@@ -38,27 +39,32 @@ def period_name(typed: str) -> str:
 
 
 def find_period(cluster: Asker, typed: str, progress: Progress = quiet) -> ListedPeriod:
-    """Return the period with this name, or the running one for `current`. Wait for a period that has ended
-    and is not closed yet."""
-    name = period_name(typed)
+    """Return the period with this name, the running one for `current`, or the latest that has ended for
+    `previous`. Wait for a period that has ended and is not closed yet."""
     deadline = time.monotonic() + CLOSING_WAIT_S
     while True:
-        period = _select_period(LedgerClient(cluster).period.all_periods(), typed)
+        period = select_period(LedgerClient(cluster).period.all_periods(), typed)
         if period.state != PeriodState.CLOSING:
             return period
         if time.monotonic() > deadline:
             raise ClusterError(
-                f"period {name} has ended, but closes only after every follower's next turn: try again later"
+                f"period {period.name} has ended, but closes only after every follower's next turn: "
+                "try again later"
             )
         progress("waiting for the period to close", 0, 0)
         time.sleep(_POLL_S)
 
 
-def _select_period(periods: Sequence[ListedPeriod], typed: str) -> ListedPeriod:
+def select_period(periods: Sequence[ListedPeriod], typed: str) -> ListedPeriod:
+    """As `find_period`, without waiting. periods: newest first."""
     name = period_name(typed)
     for period in periods:
         if period.name == name or (name == CURRENT and period.state == PeriodState.RUNNING):
             return period
+        if name == PREVIOUS and period.state != PeriodState.RUNNING:
+            return period
+    if name == PREVIOUS:
+        raise ClusterError("no period has ended yet, so there is no previous period")
 
     latest = ", ".join(period.name for period in periods[:6]) or "none"
     raise ClusterError(

@@ -241,7 +241,7 @@ def _outcomes(payment: ListedPayment) -> dict[_PaymentChoice, str]:
     if books.can_reopen(payment):
         choices[_PaymentChoice.PENDING] = "Undo: it was marked as paid by mistake"
         if payment.action == JournalAction.SETTLE:
-            choices[_PaymentChoice.ALL_PENDING] = "Undo all: the whole payout was marked as paid by mistake"
+            choices[_PaymentChoice.ALL_PENDING] = _undo_all_label(payment)
     if payment.overpaid:
         choices[_PaymentChoice.RETURNED] = "Returned: one overpayment came back, and the payment stays paid"
     elif not payment.state.is_owed_again:
@@ -254,13 +254,19 @@ def _outcomes(payment: ListedPayment) -> dict[_PaymentChoice, str]:
     return choices
 
 
+def _undo_all_label(payment: ListedPayment) -> str:
+    if payment.file:
+        return f"Undo all in its file: {payment.file} was not executed"
+    return "Undo all that were sent the same way: they were marked as paid by mistake"
+
+
 def _change(payment: ListedPayment, outcome: _PaymentChoice, reason: str, paid_on: date | None) -> str:
     """Record the outcome, and return the message for the user."""
     match outcome:
         case _PaymentChoice.PENDING | _PaymentChoice.ALL_PENDING:
-            whole_payout = outcome == _PaymentChoice.ALL_PENDING
+            whole_file = outcome == _PaymentChoice.ALL_PENDING
             reopened = books.reopen(
-                visit.cluster, payment.id, reason, whole_payout=whole_payout, progress=visit.progress
+                visit.cluster, payment.id, reason, whole_file=whole_file, progress=visit.progress
             )
             return f"Pending again: {counted(len(reopened), 'payment')}."
         case _PaymentChoice.PAID:

@@ -14,9 +14,10 @@ from super_node.database.report import Records, ReportError
 from super_node.ledger.enrollment.logins import TicketKind
 from super_node.ledger.points.payout_replies import PayoutDescription
 from super_node.operations.payouts import downloads, exports
-from super_node.operations.payouts.concerns import concerns, with_files
+from super_node.operations.payouts.audit_copy import audit_copy
+from super_node.operations.payouts.concerns import concerns, with_doubts, with_files
 from super_node.operations.payouts.lookups import recorded_details
-from super_node.operations.payouts.payment_files import FORMATS
+from super_node.operations.payouts.payment_files import FORMATS, PaymentFileError
 from super_node.operations.payouts.review import version_of
 from super_node.operations.payouts.statements import StatementError, assemble_statements
 from super_node.raft.settings import ConfigError
@@ -76,7 +77,7 @@ def payment_file() -> Response:
 
     found = concerns(visit.cluster, payout, visit.progress)
     if draft:
-        found = with_files(found, draft, visit.settings.payouts)
+        found = with_files(found, with_doubts(visit.cluster, draft), visit.settings.payouts)
     # The payout's page, which leads here, has the other concerns.
     if form.confirms(version_of(books), unacknowledged(known.name, found)) and draft:
         with money_refusals(form):
@@ -124,6 +125,16 @@ def _was_just_downloaded(payout: PayoutDescription) -> bool:
 @pages.get("/payouts/list.xlsx", Needs(*READ), slow=True)
 def payment_list() -> Response:
     return download(*downloads.list_file(visit.cluster, booked(named_payout())[0]))
+
+
+@pages.get("/payouts/audit-copy.txt", Needs(*READ, "MONEY JOURNAL"), slow=True)
+def files_for_audit() -> Response:
+    description = named_payout()
+    try:
+        content = audit_copy(visit.cluster, description)
+    except PaymentFileError as error:
+        abort(404, str(error))
+    return download(downloads.file_name(description.name, "audit-copy.txt"), content, "text/plain")
 
 
 @pages.get("/payouts/statements.zip", Needs(*READ, "FLEET AUDIT", "MONEY JOURNAL"), slow=True)

@@ -150,7 +150,7 @@ def test_a_late_rejection_is_in_every_review_until_the_money_is_back(
     assert "money return" in advice(office, *reports) and payments(office, "first")["bob"] == "paid"
     follow(office, "confirm")
     for name in ("second", "third"):
-        office.pay(name, "--period", office.day(), "--sepa", f"{name}.xml")
+        office.pay(name, "--period", office.day(), "--sepa", f"{name}.xml", "--yes")
         assert BOB in review(office)[0]
     assert not advice(office, *reports, RETURN) and not review(office)
 

@@ -221,7 +221,7 @@ def test_no_file_has_a_paid_payment(office: Office, options: tuple[str, ...]) ->
     office.pay("bonus", "--paid")
     adjust(office, "bob", "40", "cable")
     again = ("payout", "bonus", "--owed", "--sepa", "second.xml", *options)
-    _, reopen = re.findall("`(.*?)`", refusal(office, *again, "--yes"))
+    (reopen,) = re.findall("`(money .*?)`", refusal(office, *again, "--yes"))
 
     office.pay("cable", "--owed", "--sepa", "cable.xml")
     assert transfers("cable.xml") == [(OTHER_IBAN, "40.00")]

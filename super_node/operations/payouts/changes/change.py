@@ -9,7 +9,7 @@ from typing import NamedTuple
 import msgspec
 
 from super_node.operations.payouts.concern import ConcernCode
-from super_node.runtime.wording import moment_label, service_label
+from super_node.runtime.wording import moment_label, service_label, user_label
 
 _MAX_AUTHORS = 3
 _REDIRECTING = (ConcernCode.PAYEE, ConcernCode.TRANSFER, ConcernCode.MOVE)
@@ -32,7 +32,7 @@ class Author(msgspec.Struct, frozen=True, gc=False):
         """As in "by olaf on 2027-01-18 09:00 UTC: a typo"."""
         text = f"on {moment_label(self.at)}"
         if self.user:
-            text = f"by {self.user} {text}"
+            text = f"by {user_label(self.user)} {text}"
         return f"{text}: {self.reason}" if self.reason else text
 
 

@@ -3,6 +3,7 @@
     scope.py        the payout under review, and the payouts before it
     uncompared.py   what the comparison in ../changes/ cannot show
     payees.py       the owners' accounts, balances and open requests
+    returns.py      the accounts from which the last payment came back
     bank.py         overpayments, and the bank's bookings that are in no balance
     gaps.py         times of which the cluster has no record
     amounts.py      what follows from the plan and the result
@@ -21,7 +22,7 @@ from super_node.ledger.points.payout_replies import PayoutDescription
 from super_node.ledger_client import LedgerClient
 from super_node.operations.payouts import runs
 from super_node.operations.payouts.concern import Concern, ConcernCode
-from super_node.operations.payouts.concerns import amounts, bank, gaps, payees, uncompared, undone
+from super_node.operations.payouts.concerns import amounts, bank, gaps, payees, returns, uncompared, undone
 from super_node.operations.payouts.concerns.scope import Scope
 from super_node.operations.payouts.exports import Draft
 from super_node.operations.payouts.period_payout import PeriodPayout
@@ -39,6 +40,7 @@ _LOOKUPS: list[tuple[str, str, Callable[[Scope], Iterable[Concern]]]] = [
     ("reopened payments", "+period|page", uncompared.earlier_reopenings),
     ("the tokens of earlier payouts", "+period|page", uncompared.of_token),
     ("excuses and changes of services and owners", "+fleet|audit", uncompared.gap_in_audit_trail),
+    ("returned payments", "+period|page", returns.of_unsent),
     ("earlier payments to these accounts", "+period|page and +owner|list", payees.unproven_accounts),
     ("the unsent payments of earlier payouts", "+period|page", payees.forgotten_payments),
     ("the current accounts", "+owner|list", payees.former_accounts),
@@ -95,6 +97,12 @@ def _forbidden(subject: str, permission: str) -> Concern:
     )
 
 
+def with_doubts(cluster: Asker, draft: Draft) -> Draft:
+    """Return a draft whose doubts include the accounts that have returned a payment. Raises ClusterError."""
+    with closing(Scope(cluster, draft.payout)) as scope:
+        return draft._replace(doubts=[*draft.doubts, *returns.of_draft(scope, draft)])
+
+
 def with_files(about_payout: Sequence[Concern], draft: Draft, settings: PayoutSettings) -> list[Concern]:
     """Return a payout's concerns together with those about its drafted payment files."""
     today = datetime.now(zone_named(settings.timezone)).date()
@@ -127,6 +135,7 @@ def of_undoing(cluster: Asker, payouts: Iterable[PayoutDescription]) -> list[Con
     """Return the concerns about payouts that are undone, or are about to be."""
     about_payouts: list[Concern] = []
     for payout in payouts:
+        about_payouts += undone.paid_by_later_payouts(cluster, payout)
         about_payouts += undone.double_payments(cluster, payout)
     return about_payouts
 

@@ -3,33 +3,34 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping
-from contextlib import suppress
 
 from super_node.ledger.enrollment.account_syntax import OTHER
 from super_node.ledger.enrollment.requests import RequestKind
 from super_node.ledger.money.book_replies import ListedPayment
 from super_node.ledger.money.doubts import EXPLANATIONS
 from super_node.ledger.money.journal import exact, is_zero, sum_of
-from super_node.ledger.money.journal_kinds import JournalAction, JournalEntryKind
+from super_node.ledger.money.journal_kinds import JournalAction
 from super_node.ledger.money.payment_states import PaymentState
 from super_node.ledger.money.payments import UNOWNED, HoldReason
 from super_node.operations.pay_histories import PayHistories
 from super_node.operations.payouts import token_accounts
 from super_node.operations.payouts.concern import Concern, ConcernCode, warning
+from super_node.operations.payouts.concerns.returns import was_sent
 from super_node.operations.payouts.concerns.scope import Scope
 from super_node.operations.payouts.exports import overdrawn
+from super_node.operations.payouts.payment_files import FORMATS, can_express, format_of
 from super_node.operations.payouts.period_payout import PeriodPayout
 from super_node.operations.requests import all_open_requests
 from super_node.pay.compute import PayoutResult
 from super_node.pay.currency_units import display
 from super_node.raft.formatting import counted
-from super_node.runtime.asking import NoPermissionError
 from super_node.runtime.wording import (
     abridged,
     moment_label,
     owner_label,
     payout_label,
     service_label,
+    user_label,
     worded,
 )
 
@@ -40,7 +41,6 @@ _CHANGED = "several accounts have changed: confirm each with its owner"
 _REPLACED = "several accounts have changed since the payout was made: confirm each with its owner"
 _OUTDATED = "several accounts were replaced after the export: do not upload a file that has the former ones"
 _NEW = "several accounts have never been paid: confirm each with its owner"
-_FAILED = "several payments came back or were refused, but their accounts are still the same"
 _KEPT = "this payout keeps the former accounts of several owners"
 _NOT_WITHHELD = (
     "several owners have a negative balance in another currency, which this payout does not withhold"
@@ -112,8 +112,23 @@ def due_payments(payout: PeriodPayout) -> Iterator[Concern]:
             "--reason TEXT`",
             page="mark it as paid; to pay it with a later payout, mark it as returned",
         )
-        text = f"{state}: {abridged(named)}. If you have paid one by hand, {fix}"
+        text = f"{state}: {abridged(named)}. {_how_to_export(payout, due)}If you have paid one by hand, {fix}"
         yield warning(ConcernCode.STILL_DUE, text, [payment.owner for payment in due])
+
+
+def _how_to_export(payout: PeriodPayout, due: Iterable[ListedPayment]) -> str:
+    """Return a sentence about the files that can still take some of these payments, if there are any."""
+    exports = payout.books.exports if payout.books else []
+    exported = {export.file.format for export in exports if export.file}
+    needed = {format_of(payment.account) for payment in due} - exported
+
+    usable = [name for name in FORMATS if can_express(name, payout.plan.currency, payout.plan.decimals)]
+    options = [f"--{name} FILE" for name in usable if name in needed]
+    if not options:
+        return ""
+    return worded(
+        f"To send them, run `payout NAME {' '.join(options)}`. ", page="To send them, download their file. "
+    )
 
 
 def outdated_files(payout: PeriodPayout) -> Iterator[Concern]:
@@ -145,12 +160,13 @@ def reopened_payments(payout: PeriodPayout) -> Iterator[Concern]:
     for payment in payout.payments:
         if payment.action == JournalAction.REOPEN:
             amount = display(payment.amount, payment.currency)
+            user = user_label(payment.user)
             text = (
-                f"check that {owner_label(payment.owner)} has not received {amount}, which {payment.user} "
+                f"check that {owner_label(payment.owner)} has not received {amount}, which {user} "
                 f"changed from paid to pending on {moment_label(payment.at)}: {payment.reason}"
             )
             summary = (
-                f"check that the owners have not received the payments that {payment.user} changed from paid "
+                f"check that the owners have not received the payments that {user} changed from paid "
                 f"to pending: {payment.reason}"
             )
             yield Concern(ConcernCode.REOPENED, text, [payment.owner], amount=payment.amount, summary=summary)
@@ -194,21 +210,13 @@ def forgotten_payments(scope: Scope) -> Iterator[Concern]:
 
 
 def unproven_accounts(scope: Scope) -> Iterator[Concern]:
-    """Yield the accounts that were never paid, or whose latest payment came back."""
+    """Yield the accounts that were never paid."""
     latest = _latest_transfers(scope)
-    refused = _refused_lately(scope, latest)
     new = []
     for row in scope.payout.result.payments:
-        payment = latest.get(row.owner)
-        if payment and payment.state == PaymentState.RETURNED:
-            text = "the last payment came back, but the account is still the same"
-            text += f": {row.name} ({payment.reason})"
-            yield Concern(ConcernCode.FAILED_ACCOUNT, text, [row.owner], summary=_FAILED)
-        elif payment and row.owner in refused:
-            text = f"the bank has refused an earlier payment, but the account is still the same: {row.name}"
-            yield Concern(ConcernCode.FAILED_ACCOUNT, text, [row.owner], summary=_FAILED)
-        elif not payment and scope.unsent.get(row.owner) == row.account and not row.account_changed_at:
-            new.append(row)  # any other row has a warning already
+        is_unproven = row.owner not in latest and scope.unsent.get(row.owner) == row.account
+        if is_unproven and not row.account_changed_at:  # a changed account has a warning already
+            new.append(row)
     if not new:
         return
 
@@ -224,28 +232,6 @@ def unproven_accounts(scope: Scope) -> Iterator[Concern]:
     if not scope.sent:
         text = f"no earlier payout was sent, so check {counted(len(new), 'account')} for the first time"
         yield Concern(ConcernCode.NEW_ACCOUNT, text, [row.owner for row in new])
-
-
-def _refused_lately(scope: Scope, latest: Mapping[str, ListedPayment]) -> set[str]:
-    """Return the owners with a late rejection, or a return after its latest payment was made."""
-    refused = set()
-    with suppress(NoPermissionError):  # the lookup of the bank's bookings reports that
-        for payment in scope.client.money.all_rejections():
-            refused.add((payment.owner, payment.account))
-
-        for transaction in scope.transactions(scope.previous_serial):
-            if transaction.action not in (JournalAction.RETURN, JournalAction.REJECT):
-                continue
-            for entry in transaction.entries:
-                last = latest.get(entry.owner)
-                books = scope.books_of(last.payout) if last and last.id != entry.payment else None
-                if (
-                    entry.kind == JournalEntryKind.RETURNED
-                    and books
-                    and books.opened.serial < transaction.serial
-                ):
-                    refused.add((entry.owner, entry.account))
-    return {owner for owner, account in refused if scope.unsent.get(owner) == account}
 
 
 def _latest_transfers(scope: Scope) -> dict[str, ListedPayment]:
@@ -267,7 +253,7 @@ def _latest_transfers(scope: Scope) -> dict[str, ListedPayment]:
 
     missing = scope.unsent.keys() - latest.keys()
     if len(missing) > _MAX_ASKED:
-        missing -= _changed_without_a_return(scope)
+        missing -= {row.owner for row in scope.payout.result.payments if row.account_changed_at}
     if len(missing) > _MAX_ASKED:
         return _to_same_account(scope, money.all_payments())
     for owner in missing:
@@ -275,32 +261,13 @@ def _latest_transfers(scope: Scope) -> dict[str, ListedPayment]:
     return latest
 
 
-def _changed_without_a_return(scope: Scope) -> set[str]:
-    """Return the owners whose older payments cannot add to the warning about their changed account."""
-    returned = {payment.owner for payment in scope.client.money.all_payments(only_returned=True)}
-    return {row.owner for row in scope.payout.result.payments if row.account_changed_at} - returned
-
-
 def _to_same_account(scope: Scope, payments: Iterable[ListedPayment]) -> dict[str, ListedPayment]:
     """Return, by owner, the last of these payments that was sent to the account that this payout pays."""
     by_owner = {}
     for payment in payments:
-        if scope.unsent.get(payment.owner) == payment.account and _was_sent(payment):
+        if scope.unsent.get(payment.owner) == payment.account and was_sent(payment):
             by_owner[payment.owner] = payment
     return by_owner
-
-
-def _was_sent(payment: ListedPayment) -> bool:
-    """Whether a payment was sent, even if it came back."""
-    if payment.state != PaymentState.RETURNED:
-        return payment.state.is_sent
-    if payment.was_paid or payment.action != JournalAction.TAKE_BACK:
-        return True
-
-    # A payment that was set off, or returned by hand before it got into its file, was only held back.
-    if payment.is_set_off:
-        return False
-    return payment.file is not None or payment.account.startswith(OTHER)
 
 
 def negative_balances(scope: Scope) -> Iterator[Concern]:

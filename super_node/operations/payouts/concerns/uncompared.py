@@ -11,7 +11,7 @@ from super_node.operations.payouts.concern import Concern, ConcernCode
 from super_node.operations.payouts.concerns.scope import Scope
 from super_node.operations.payouts.lookups import recorded_details, totals_of
 from super_node.pay.currency_units import display
-from super_node.runtime.wording import moment_label, owner_label, payout_label
+from super_node.runtime.wording import moment_label, owner_label, payout_label, user_label
 
 
 def unapproved_credits(scope: Scope) -> Iterator[Concern]:
@@ -31,7 +31,7 @@ def unapproved_credits(scope: Scope) -> Iterator[Concern]:
 
         carries_everything = not any(books.states.values())  # such a payout requires no approval
         if books.lacks_approval or carries_everything:
-            made = f"was made by {books.opened.user} on {moment_label(books.opened.at)}"
+            made = f"was made by {user_label(books.opened.user)} on {moment_label(books.opened.at)}"
             text = f"the balances may come from {payout_label(payout.name)}, which {made} and is not approved"
             yield Concern(ConcernCode.EARLIER_PERIODS, f"{text}: review that payout too")
 
@@ -53,7 +53,7 @@ def earlier_reopenings(scope: Scope) -> Iterator[Concern]:
         text = (
             f"the {display(entry.amount, transaction.currency)} for {owner_label(entry.owner)} in "
             f"{payout_label(transaction.payout)} were marked as pending instead of paid by "
-            f"{transaction.user} on {moment_label(transaction.at)}: {transaction.reason}"
+            f"{user_label(transaction.user)} on {moment_label(transaction.at)}: {transaction.reason}"
         )
         yield Concern(ConcernCode.SETTLED_BY_HAND, text, [entry.owner])
 
@@ -69,7 +69,7 @@ def of_token(scope: Scope) -> Iterator[Concern]:
     before = _previous_token(scope) or approvals[0].token
     if before.lower() != latest:
         first = next(approval for approval in approvals if approval.token.lower() == latest)
-        text = f"the token was changed from {before} to {first.token} by {first.user}"
+        text = f"the token was changed from {before} to {first.token} by {user_label(first.user)}"
         yield Concern(ConcernCode.CHANGED_TOKEN, text)
 
 

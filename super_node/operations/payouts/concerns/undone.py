@@ -3,15 +3,20 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from contextlib import suppress
+from itertools import takewhile
 
 from super_node.ledger.money.book_replies import BookedPayout
+from super_node.ledger.money.pay_history import Fate
 from super_node.ledger.points.payout_replies import PayoutDescription
 from super_node.ledger_client import LedgerClient
+from super_node.operations.pay_histories import PayHistories
 from super_node.operations.payouts.concern import Concern, ConcernCode, warning
 from super_node.operations.payouts.downloads import plan_sending
 from super_node.operations.payouts.runs import is_unconfirmed
+from super_node.pay.currency_units import display
 from super_node.runtime.asking import Asker, NoPermissionError
-from super_node.runtime.wording import abridged, moment_label, owner_label, payout_label, worded
+from super_node.runtime.wording import abridged, moment_label, owner_label, payout_label, user_label, worded
 
 
 def double_payments(cluster: Asker, payout: PayoutDescription) -> Iterator[Concern]:
@@ -31,6 +36,34 @@ def double_payments(cluster: Asker, payout: PayoutDescription) -> Iterator[Conce
     if books and any(count for state, count in books.states.items() if is_unconfirmed(state)):
         yield from _paid_by_hand(cluster, payout.name, books)
         yield from _uploaded_files(payout.name, books)
+
+
+def paid_by_later_payouts(cluster: Asker, payout: PayoutDescription) -> Iterator[Concern]:
+    """Yield the pay that an undo takes back although a later payout has it, as after a return."""
+    if not (payout.totals and payout.period) or payout.undone is not None:
+        return
+
+    client = LedgerClient(cluster)
+    owners: set[str] = set()
+    with suppress(NoPermissionError):  # `double_payments` reports that
+        for later in takewhile(lambda other: other.name != payout.name, client.reward.all_payouts()):
+            if later.totals and later.undone is None:
+                owners.update(payment.owner for payment in client.money.all_payments(payout=later.name))
+
+    histories = PayHistories(cluster)
+    for owner in sorted(owners):
+        for outcome in histories.of(owner).of_payout(payout.name):
+            charge = outcome.charge
+            if charge is None or charge.state is None or charge.transaction.payout == payout.name:
+                continue
+            verb = "has already paid" if outcome.fate == Fate.PAID else "is about to pay"
+            amount = display(outcome.amount, outcome.currency)
+            text = (
+                f"{payout_label(charge.transaction.payout)} {verb} {amount} of this period's pay to "
+                f"{owner_label(owner)}. That payment stays. The undo takes {amount} from the owner's "
+                "balance, so the next payout withholds it, and the owner is not paid twice"
+            )
+            yield Concern(ConcernCode.OVERDRAWN, text, [owner], amount=outcome.amount)
 
 
 def _paid_by_hand(cluster: Asker, name: str, books: BookedPayout) -> Iterator[Concern]:
@@ -53,7 +86,7 @@ def _paid_by_hand(cluster: Asker, name: str, books: BookedPayout) -> Iterator[Co
 
 def _uploaded_files(name: str, books: BookedPayout) -> Iterator[Concern]:
     files = [
-        f"{export.file.name} (written by {export.user} on {moment_label(export.at)})"
+        f"{export.file.name} (written by {user_label(export.user)} on {moment_label(export.at)})"
         for export in books.exports
         if export.file
     ]

@@ -426,7 +426,8 @@ configuration:
     client NAME` creates these files.
   web.url: >-
     Login links, notifications and access files use it, and the nodes accept its host name in requests. With `null`,
-    links use a node's `host` and `http_port`.
+    links use a node's `host` and `http_port`. Any other address than a node's own means a
+    [proxy](../operating/tls.md#use-your-own-proxy), so every HTTP client then needs a login link or a password.
   notify.mail_server: >-
     This server sends the email to owners and staff. A `(mail server)` row in the address file of `super-node notify`
     takes precedence.

@@ -40,6 +40,10 @@ If `security.users_file` is set, log in as a user of the client port, with its c
 Basic authentication. The user needs permission for the [command](commands.md) that the table above lists for
 the route.
 
+If `web.url` is set, and is not a node's own HTTP port, these routes require a password or a session on every
+node, with or without a users file. [Behind a proxy](../operating/tls.md#use-your-own-proxy), neither the user
+`default` nor a client certificate identifies a visitor.
+
 Without a users file, the routes that list a permission require the `Host` header to be an IP address,
 `localhost`, a node's host name or the host of `web.url`, and return 421 otherwise. This prevents DNS
 rebinding. A reverse proxy must send one of these as `Host`."""

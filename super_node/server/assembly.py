@@ -308,6 +308,7 @@ class Assembly(Services):
             has_logins=lambda: machine.ledger.logins.in_use,
             problems=self.problems.current,
             has_replayed_log=application.has_replayed_log,
+            saved_web_url=lambda: self.notifier.saved_web_url(),  # the notifier is created later
         )
 
         self.ingress_watch = IngressWatch(site, lambda: machine.ledger.pushes)

@@ -8,7 +8,8 @@ is known to be working, so a standby costs no memory and no log entries.
 
 A node that restarts without a quorum cannot apply its log, but it must still send alerts. It therefore caches
 the mail server, the operators' addresses and the nodes' location names in notifier.json. The node uses
-the cache until it has applied its log up to the index at which the cache was written.
+the cache until it has applied its log up to the index at which the cache was written. The cache also has
+web.url, which decides whether the pages require a login (web/proxy.py).
 """
 
 from __future__ import annotations
@@ -124,6 +125,13 @@ class NotifierSupervisor:
             self._thread.join(wait_s)
             child.kill()
 
+    def saved_web_url(self) -> str | None:
+        """Return the cached web.url while the applied log is older than the cache. Any thread."""
+        cached = self._cached
+        if cached is None or self._node.machine.applied_index >= cached.index:
+            return None
+        return cached.setup.web_url
+
     def _run(self) -> None:
         """Run a child whenever one is needed, until the node stops. Back off after each failure."""
         pause_s = POLL_S
@@ -155,7 +163,7 @@ class NotifierSupervisor:
         sites = machine.ledger.sites.copy()
 
         if cached is None:
-            is_outdated = settings.notify.embedded
+            is_outdated = settings.notify.embedded or settings.web.url is not None
         else:
             is_outdated = (cached.setup, cached.sites) != (setup, sites)
         if is_outdated:

@@ -36,6 +36,10 @@ _NOT_OURS = Page(421, TEXT, b"unknown host name: use a node's address, or set we
 _FOREIGN = (
     "ERR this form has expired, or came from another site: allow cookies, reload the page and try again"
 )
+_BEHIND_PROXY = (
+    "NOAUTH Authentication required. These pages are served through a proxy (web.url), so log in with a link "
+    "or a password: the user `default` and client certificates do not apply"
+)
 _running: WeakValueDictionary[str, threading.Lock] = WeakValueDictionary()  # forms, by their keys
 
 
@@ -50,7 +54,7 @@ def admit(route: Route, arguments: Mapping[str, Any]) -> None:
     sessions.identify(route)
     if visit.must_log_in:
         visit.user = visit.site.users.unauthenticated
-        raise RefusedError(NO_AUTH)
+        raise RefusedError(_BEHIND_PROXY)
     if not visit.is_logged_in and not route.dashboard:
         raise RefusedError(NO_AUTH)
     if denial := route.needs.denial(visit.user, arguments):
@@ -80,7 +84,16 @@ def _was_own(follower: str) -> bool:
 
 def run(route: Route, arguments: Mapping[str, Any]) -> Any:
     """Return the response of the route's view, if the request passes all checks."""
+    was_proxied = visit.may_be_proxied
     admit(route, arguments)
+    response = _respond(route, arguments)
+    if visit.may_be_proxied and not was_proxied and request.method != "POST":
+        # The view has waited for this node to catch up with the log, which has brought web.url.
+        admit(route, arguments)
+    return response
+
+
+def _respond(route: Route, arguments: Mapping[str, Any]) -> Any:
     if visit.http.body is None:
         return judge_large_body(route.upload and request.method == "POST")
     if request.method == "POST" and route.csrf and not sessions.is_own_form():

@@ -51,7 +51,6 @@ class HttpRequest(NamedTuple):
     address: str = ""
     certificate_user: str = ""
     secure: bool = False
-    version: str = "1.1"
 
 
 class Page(NamedTuple):

@@ -1,7 +1,8 @@
-"""Distinguishes the visitors of a reverse proxy from the programs that talk to a node directly.
+"""Decides whether a request may come from a visitor of a reverse proxy.
 
-The proxy often runs on the node's machine, so the peer's address says nothing. A visitor cannot remove a
-header that the proxy adds, but can choose the Host that a proxy passes on.
+Such a visitor needs a link or a password. The visitor is not the user `default`, and a client certificate may
+be the proxy's own. A proxy can send exactly what a direct client sends, from the same address. So if web.url
+names a proxy, this rule applies to every request.
 """
 
 from __future__ import annotations
@@ -10,31 +11,31 @@ from collections.abc import Iterable
 from urllib.parse import urlsplit
 
 from super_node.raft.settings import Member
+from super_node.raft.settings.conflicts import is_loopback
 from super_node.web.pages import HttpRequest
 
 _HEADERS = frozenset(
     ("forwarded", "via", "x-forwarded-for", "x-forwarded-host", "x-forwarded-proto", "x-real-ip")
 )
+_DEFAULT_PORTS = {"http": 80, "https": 443}
 
 
 def is_forwarded(http: HttpRequest) -> bool:
-    """Return whether a proxy has added a header. A client certificate is then the proxy's own."""
+    """Return whether a proxy has declared itself with a header. A visitor cannot remove that header."""
     return not _HEADERS.isdisjoint(http.headers)
 
 
-def is_proxied(http: HttpRequest, web_url: str | None, members: Iterable[Member]) -> bool:
-    """Return whether a request has come through a reverse proxy."""
-    if is_forwarded(http):
-        return True
-    host = _without_default_port(http.headers.get("host", ""))
-    public_host = _without_default_port(urlsplit(web_url or "").netloc)
-    is_node = any(public_host.endswith(f":{member.http_port}") for member in members)
-    if not host or not public_host or is_node:
+def names_a_proxy(web_url: str | None, members: Iterable[Member]) -> bool:
+    """Return whether web.url is set to anything but a node's own HTTP port."""
+    if not web_url:
         return False
-    # With `proxy_pass` alone, nginx adds no header and replaces the Host.
-    is_plain_nginx = http.version == "1.0" and http.headers.get("connection") == "close"
-    return host == public_host or is_plain_nginx
 
+    url = urlsplit(web_url)
+    host = url.hostname or ""
+    try:
+        port = url.port or _DEFAULT_PORTS.get(url.scheme)
+    except ValueError:  # above 65535
+        return True
 
-def _without_default_port(host: str) -> str:
-    return host.lower().removesuffix(":80").removesuffix(":443")
+    node_hosts = [member.host.lower() for member in members if member.http_port == port]
+    return not (host in node_hosts or (node_hosts and is_loopback(host)))

@@ -178,8 +178,7 @@ class Exchange:
             headers.setdefault(name, text)
         if url := _ABSOLUTE_URL.fullmatch(target):  # its host replaces Host (RFC 9112, 3.2.2)
             target, headers["host"] = f"/{url['rest']}", url["host"]
-        version = request.http_version.decode("ascii")
-        self._give(self._respond(HttpRequest(method, target, headers, body, version=version)))
+        self._give(self._respond(HttpRequest(method, target, headers, body)))
 
     def _give(self, page: Page | Later) -> None:
         if isinstance(page, Later):

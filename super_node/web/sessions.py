@@ -31,7 +31,6 @@ from super_node.security.users import WRONG_PASS
 from super_node.status import why_no_quorum
 from super_node.web.lanes import aside
 from super_node.web.pages import PageError, refusal
-from super_node.web.proxy import is_forwarded
 from super_node.web.reader import client_for
 from super_node.web.routes import WHOLE_FLEET, Route
 from super_node.web.visit import ENVIRON_KEY, Visit, visit
@@ -136,7 +135,7 @@ def identify(route: Route | None = None) -> None:
     A session needs a quorum. Without one, a route of the dashboard falls back on the other ways, and the
     cluster's own state does so without waiting for an election. Raises RefusedError or PageError."""
     users, authorization = visit.site.users, visit.http.headers.get("authorization")
-    name = "" if is_forwarded(visit.http) else visit.http.certificate_user
+    name = "" if visit.may_be_proxied else visit.http.certificate_user
     has_other = authorization or name or "basic" in request.args
     is_optional = (
         route

@@ -56,6 +56,7 @@ class Site:
     own_settings: Settings = field(default_factory=Settings)  # this node's config.yaml
     lineage: Callable[[], Lineage] = Lineage
     has_replayed_log: Callable[[], bool] = lambda: True
+    saved_web_url: Callable[[], str | None] = lambda: None  # from before a restart: see server/notifier.py
 
     def __post_init__(self) -> None:
         settings, status = self.settings, self.status

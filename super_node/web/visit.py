@@ -21,7 +21,7 @@ from super_node.runtime.zones import zone_named
 from super_node.security.permissions import User
 from super_node.web.jobs import PageJob
 from super_node.web.pages import HttpRequest
-from super_node.web.proxy import is_proxied
+from super_node.web.proxy import is_forwarded, names_a_proxy
 from super_node.web.site import Site
 
 ENVIRON_KEY = "super_node.visit"
@@ -69,12 +69,18 @@ class Visit:
         )
 
     @property
+    def may_be_proxied(self) -> bool:
+        """Whether the client may be a proxy's visitor: see web/proxy.py. Each use reads web.url again."""
+        site = self.site
+        # The saved URL comes first, because it is dropped once the ledger has a URL that is as new.
+        urls = site.saved_web_url(), site.current_settings().web.url, site.own_settings.web.url
+        members = site.status().members
+        return is_forwarded(self.http) or any(names_a_proxy(url, members) for url in urls)
+
+    @property
     def must_log_in(self) -> bool:
         """Whether the dashboard requires a login whatever the user `default` may do."""
-        if self.is_logged_in:
-            return False
-        urls = {self.settings.web.url, self.site.own_settings.web.url}  # the gate admits both hosts
-        return any(is_proxied(self.http, url, self.site.status().members) for url in urls)
+        return not self.is_logged_in and self.may_be_proxied
 
     @property
     def url(self) -> str:

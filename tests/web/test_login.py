@@ -292,7 +292,7 @@ def test_a_proxy_may_keep_or_remove_the_path_of_the_web_url(root: str) -> None:
             for url in re.findall('(?:href|action)="([^#].*?)"', page.body.decode())
         )
         assert {f"Path={root}", "Secure"} <= set(dict(page.headers)["Set-Cookie"].split("; "))
-    assert json.loads(answer(site, "/status").body)["term"] == 7
+    assert json.loads(answer(site, "/status").body)["error"].startswith("NOAUTH")  # not the first page
 
 
 @pytest.mark.parametrize(

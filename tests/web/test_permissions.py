@@ -10,21 +10,21 @@ from typing import Any
 
 import pytest
 
-from super_node.commands import COMMANDS, READ
+from super_node.commands import COMMANDS, OK, READ, Arguments, Reply
 from super_node.ledger_client import LedgerClient
 from super_node.operations import people
 from super_node.security.permissions import User
 from super_node.security.users import Users
 from super_node.settings import Settings, WebSettings
 from super_node.web import app
-from super_node.web.pages import HttpRequest
+from super_node.web.pages import TEXT, HttpRequest, Page
 from super_node.web.site import Site
 from super_node.web.views import ROUTES
 from tests.support.local_network import LocalNetwork
 from tests.support.visitors import Network, Visitor
 from tests.web.browsing import network
 from tests.web.test_site import basic
-from tests.web.web_support import answer, status
+from tests.web.web_support import answer, status, worker
 
 OPERATOR, STAFF = {"operator"}, {"operator", "treasurer"}
 BOOKS = {*STAFF, "auditor"}
@@ -162,22 +162,39 @@ def test_without_users_a_proxys_visitors_need_a_login(local: LocalNetwork) -> No
 
 
 @pytest.mark.parametrize(
-    ("url", "version", "headers", "code"),
+    ("url", "code"),
     [
-        ("https://fleet.test", "1.1", {"host": "Fleet.test:443"}, 401),
-        ("https://fleet.test", "1.1", {"host": "localhost:3", "forwarded": "for=192.0.2.7"}, 401),
-        ("https://fleet.test", "1.0", {"host": "localhost:3", "connection": "close"}, 401),
-        ("https://fleet.test", "1.1", {"host": "localhost:3", "connection": "close"}, 200),
-        ("https://fleet.test", "1.0", {"connection": "close"}, 200),
-        ("https://fleet.test", "1.1", {"host": "fleet.test:3"}, 200),
-        ("http://localhost:3", "1.1", {"host": "localhost:3"}, 200),
+        (None, 200),
+        ("http://h:3", 200),
+        ("http://localhost:3", 200),
+        ("https://fleet.test", 401),
+        ("https://fleet.test:3", 401),
+        ("https://h", 401),
+        ("https://h:99999", 401),
+        ("http://localhost:8080", 401),
     ],
 )
-def test_a_proxy_is_told_from_a_direct_request(
-    url: str, version: str, headers: dict[str, str], code: int
+@pytest.mark.parametrize(
+    "headers", [{}, {"host": "127.0.0.1:3"}, {"host": "h:3", "connection": "upgrade", "upgrade": "websocket"}]
+)
+def test_web_url_decides_on_the_login_whatever_the_request_looks_like(
+    url: str | None, code: int, headers: dict[str, str]
 ) -> None:
     site = Site(status, current_settings=lambda: Settings(web=WebSettings(url=url)))
-    assert app.Application(site).answer(HttpRequest("GET", "/status", headers, version=version)).code == code
+    assert answer(site, "/status", "GET", "", **headers).code == code
+    assert answer(site, "/health/ready", "GET", "", **headers).code != 401
+
+
+def test_a_node_that_learns_web_url_while_it_reads_withholds_the_page() -> None:
+    settings = [Settings()]
+
+    def catch_up(_command: Arguments) -> Reply:
+        settings.append(Settings(web=WebSettings(url="https://fleet.test")))
+        return OK
+
+    page = Page(200, TEXT, b"the metrics")
+    site = Site(status, metrics=lambda: page, current_settings=lambda: settings[-1], submit=worker(catch_up))
+    assert answer(site, "/metrics").code == 401
 
 
 def test_a_nodes_own_url_requires_a_login_although_the_cluster_has_another() -> None:
@@ -194,6 +211,8 @@ def test_a_proxys_visitor_is_neither_default_nor_the_user_of_its_certificate(
     site = Site(status, users=Users(str(tmp_path / "users.acl")))
     assert answer(site, "/status", certificate="admin").code == 200
     assert answer(site, "/status", certificate="admin", x_forwarded_for="192.0.2.7").code == 401
+    site.own_settings = Settings(web=WebSettings(url="https://fleet.test"))
+    assert answer(site, "/status", certificate="admin").code == 401
 
 
 def test_a_route_that_declares_no_permission_is_not_served(monkeypatch: pytest.MonkeyPatch) -> None:

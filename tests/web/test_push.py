@@ -166,11 +166,12 @@ def test_the_leader_tests_the_web_url_and_alerts_the_operator(tmp_path: Path) ->
         client.sendall(page(reply.body, reply.code))
 
     def unmeasured() -> str:
-        return json.loads(net.visitor().get("/status").body)["unmeasured"]
+        return json.loads(operator.get("/status").body)["unmeasured"]
 
     with service() as proxy, network(tmp_path, web={"url": proxy.url(path="/fleet")}) as net:
         net.cluster.ask("FOLLOWER", "SET", "barn", "ENROLL")
         pushes.issue(net.cluster, net.settings, "barn")
+        operator = net.visitor("operator")
         for proxy.answer in (page(b"a parked domain"), page(status=502)):
             eventually(lambda: unmeasured() == "ingress=1/1", "the alert", 20)
             proxy.answer = forward

@@ -136,7 +136,7 @@ def test_pages_from_elsewhere_do_not_reach_the_node_by_a_name_of_theirs(host: st
 
 
 @pytest.mark.parametrize(
-    ("host", "expected"), [("fleet.example.org", 200), ("FLEET.example.org:8443", 401), ("example.org", 421)]
+    ("host", "expected"), [("fleet.example.org", 401), ("FLEET.example.org:8443", 401), ("example.org", 421)]
 )
 def test_the_host_of_the_web_url_is_accepted(host: str, expected: int) -> None:
     site = Site(

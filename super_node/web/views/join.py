@@ -28,7 +28,7 @@ from super_node.settings.managed import COPIED_FILES, without_defaults
 from super_node.web import sessions
 from super_node.web.lanes import aside
 from super_node.web.pages import NOT_FOUND, Page, PageError, json_page, refusal
-from super_node.web.proxy import is_proxied
+from super_node.web.proxy import is_forwarded
 from super_node.web.routes import PUBLIC, Routes
 from super_node.web.visit import visit
 
@@ -99,7 +99,7 @@ def _ca_file() -> Path:
 
 def _require_direct() -> None:
     """Raises PageError unless this node admits machines. A proxy must never see the CA's key."""
-    is_direct = visit.http.secure and not is_proxied(visit.http, None, ())
+    is_direct = visit.http.secure and not is_forwarded(visit.http)
     if not (visit.settings.cluster.managed and is_direct):
         raise PageError(NOT_FOUND)
 

@@ -1545,7 +1545,7 @@ commands:
       | `erased` | `OWNER ERASE` has emptied this notice, which is not to be sent | | | | |
       | `up` | A follower that was `down` is up again | follower | when the outage began | its length in milliseconds | its name, if it has one |
       | `stable` | A follower that was `flapping` stays up | follower | since when | | its name, if it has one |
-      | `certificate` | A service's certificate expires soon | follower | whole days until it fails the check | | its name, if it has one |
+      | `certificate` | A service's certificate expires soon | follower | whole days until it fails the check | 100 × which of several checks it is, plus, in the last two days, the whole hours + 1 | its name, if it has one |
       | `pay at risk` | Downtime will soon reduce a service's pay | follower | the milliseconds of downtime left | the period's end | the uptime of the plan's step |
       | `moved` | `web.url` has changed, so the follower's owner must change its push URL. Added only while the mark `sends moves` has the lease's turn | follower | | | the URL to replace, a space, and `web.url` |
       | `warning` | A follower is close to a ban | follower | consecutive misses | ban threshold | `outage` while it is `down` or `flapping` |

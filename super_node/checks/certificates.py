@@ -16,12 +16,19 @@ from super_node.raft.security.der import Element, children, elements, signed_fie
 Name = tuple[bytes, ...]
 
 
+class Validity(NamedTuple):
+    """A certificate's dates in Unix time. Of several, the one that expires first is the smallest."""
+
+    expires: float
+    begins: float
+
+
 class ChainLink(NamedTuple):
-    """A certificate's place in a chain. expires: Unix time."""
+    """A certificate's place in a chain."""
 
     subject: Name
     issuer: Name
-    expires: float
+    validity: Validity
 
 
 def der_of(pem: bytes) -> bytes:
@@ -40,10 +47,10 @@ def public_key(der: bytes) -> bytes:
 
 
 def chain_link(der: bytes) -> ChainLink:
-    """Return a certificate's names and expiry. Raises ValueError."""
+    """Return a certificate's names and dates. Raises ValueError."""
     issuer, validity, subject, _key = _fields(der)
-    _not_before, not_after = children(validity)
-    return ChainLink(_name(subject), _name(issuer), time_of(not_after).timestamp())
+    not_before, not_after = (time_of(date).timestamp() for date in children(validity))
+    return ChainLink(_name(subject), _name(issuer), Validity(expires=not_after, begins=not_before))
 
 
 def _fields(der: bytes) -> list[Element]:

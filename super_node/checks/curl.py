@@ -18,11 +18,12 @@ from urllib.parse import quote, unquote_to_bytes
 
 import pycurl
 
+from super_node.checks.certificates import Validity
 from super_node.checks.content import MOST_BYTES
 from super_node.checks.dial import Attempt, DialedConnection
 from super_node.checks.guard import MOST_CACHED
 from super_node.checks.multi import Multi
-from super_node.checks.result import ProbeError, Result
+from super_node.checks.result import ExpiringCertificate, ProbeError, Result
 from super_node.checks.rounds import Setup
 from super_node.checks.trust import Trust, fingerprint
 from super_node.ledger.measurement.check_types import TYPES, Endpoint, Target
@@ -35,6 +36,10 @@ MOST_HEADER_LINES = 5000
 # libcurl takes long to describe certificates. Without CERT, their dates serve only the owner's notice, so
 # after a distant expiry this many probes leave the dates unread. Every probe still verifies the certificates.
 UNREAD_CHAINS = 9
+# Automatic renewal begins when about a third of a certificate's lifetime is left, so it has failed at this
+# share. If CERT fails the check even earlier, the notice still comes _LEAST_NOTICE of the lifetime before.
+_RENEWAL_OVERDUE, _LEAST_NOTICE = 1 / 4, 1 / 16
+_DAY_S = 86_400
 # The same on every node. The first is offered in the handshake, and is the cheapest.
 _KEY_EXCHANGES = "X25519:P-256:P-384:P-521:X448:ffdhe2048:ffdhe3072:ffdhe4096"
 _OTHER_NAME = 62  # X509_V_ERR_HOSTNAME_MISMATCH; libcurl compares the name itself
@@ -216,8 +221,8 @@ class CurlTransfer:
         note = f"the served certificate has the fingerprint {fingerprint(dict(chain[0]))}" if chain else ""
         return ProbeError(FindingCode.WRONG_PIN, note=note)
 
-    def days_left(self) -> int | None:
-        """Return the whole days until a certificate expires; None if that does not matter to the check.
+    def validity(self) -> Validity | None:
+        """Return the dates of the first certificate to expire; None if they do not matter to the check.
 
         Raises ProbeError if the certificate does not match PIN."""
         if not self._reads_chain:
@@ -229,21 +234,37 @@ class CurlTransfer:
             if self.check.certificate_days is None:
                 return None
             del chain[1:]
-        days = math.floor((self.client.trust.expiry(chain) - time.time()) / 86_400)
-        if self._verifies and days > 2 * CERTIFICATE_NOTICE_DAYS:
+        validity = self.client.trust.first_to_expire(chain)
+        if self._verifies and validity.expires - time.time() > 2 * CERTIFICATE_NOTICE_DAYS * _DAY_S:
             if len(self.client.unread) >= MOST_CACHED:
                 self.client.unread.clear()
             self.client.unread[self._origins] = UNREAD_CHAINS
-        return days
+        return validity
 
 
-def judge_expiry(result: Result, check: Endpoint, days_left: int | None) -> Result:
-    """Apply CERT to a result, and return the result. days_left: from CurlTransfer.days_left."""
-    if days_left is not None:
-        result.certificate_days = days_left - (check.certificate_days or 0)
-        if result.saw in PASSED and check.certificate_days and result.certificate_days < 0:
-            result.saw, result.number = FindingCode.CERTIFICATE_ENDS, max(days_left, 0)
+def judge_expiry(result: Result, check: Endpoint, validity: Validity | None) -> Result:
+    """Apply CERT to a result, and return the result. validity: from CurlTransfer.validity."""
+    if validity is None:
+        return result
+
+    days_left = math.floor((validity.expires - time.time()) / _DAY_S)
+    if result.saw in PASSED and check.certificate_days and days_left < check.certificate_days:
+        result.saw, result.number = FindingCode.CERTIFICATE_ENDS, max(days_left, 0)
+    note_expiry(result, check.dialed, validity, check.certificate_days or 0)
     return result
+
+
+def note_expiry(result: Result, server: Target, validity: Validity, required_days: int = 0) -> None:
+    """Add a certificate to the result if its owner should be notified. required_days: of CERT."""
+    lifetime_s = validity.expires - validity.begins
+    required_s = required_days * _DAY_S
+    notice_s: float = CERTIFICATE_NOTICE_DAYS * _DAY_S
+    if lifetime_s * _RENEWAL_OVERDUE < notice_s:
+        notice_s = max(lifetime_s * _RENEWAL_OVERDUE - required_s, lifetime_s * _LEAST_NOTICE)
+
+    fails_at = validity.expires - required_s
+    if fails_at - time.time() < notice_s:
+        result.expiring += (ExpiringCertificate(fails_at, server.host, server.port),)
 
 
 class Handshake(CurlTransfer):
@@ -257,7 +278,7 @@ class Handshake(CurlTransfer):
             raise self.setup_failure(error) or ProbeError(FindingCode.GARBLED, Fault.TLS) from None
         took_s = self.curl.getinfo(pycurl.APPCONNECT_TIME) - self.line.round_trip_s
         result = Result(FindingCode.PASSED, service_s=self.line.service_s(took_s, self.read_at))
-        return judge_expiry(result, self.check, self.days_left())
+        return judge_expiry(result, self.check, self.validity())
 
     @property
     def offers_http(self) -> bool:

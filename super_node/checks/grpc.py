@@ -87,7 +87,7 @@ class _Call(CurlTransfer):
         result, info = judge(self.check, 0, reply), self.curl.getinfo
         took_s = info(pycurl.TOTAL_TIME) - info(pycurl.PRETRANSFER_TIME)
         result.service_s = self.line.service_s(took_s, self.read_at, info(pycurl.SIZE_DOWNLOAD_T))
-        return judge_expiry(result, self.check, self.days_left())
+        return judge_expiry(result, self.check, self.validity())
 
     def on_header(self, line: bytes) -> None:
         if found := _STATUS.fullmatch(line):

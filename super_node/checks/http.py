@@ -1,6 +1,7 @@
 """The check types http and https.
 
-This module follows redirects itself, because libcurl would send most secret headers on to another host.
+This module follows redirects itself, because libcurl would send most secret headers on to another host, and
+would follow a redirect that takes a secret URL or a body out of TLS.
 
 A stream has no end, so it is judged on what has arrived. A response that does not declare itself a stream
 cannot be told from a slow page that will break off, and is read until the timeout.
@@ -18,18 +19,19 @@ from urllib.parse import quote, unquote, urlsplit
 
 import pycurl
 
+from super_node.checks.certificates import Validity
 from super_node.checks.content import MOST_BYTES, Body, judge, take_turn
-from super_node.checks.curl import Client, CurlTransfer, Options, header_lines, judge_expiry
+from super_node.checks.curl import Client, CurlTransfer, Options, header_lines, judge_expiry, note_expiry
 from super_node.checks.dial import Attempt, DialedConnection
 from super_node.checks.host_names import ascii_host
 from super_node.checks.result import ProbeError, Result
 from super_node.ledger.measurement.check_options import MAX_REDIRECTS
 from super_node.ledger.measurement.check_types import TYPES, Endpoint, Target
-from super_node.ledger.measurement.findings import Fault, FindingCode
+from super_node.ledger.measurement.descriptions import REDIRECT_STATUSES, REFUSING_STATUSES
+from super_node.ledger.measurement.findings import LEAVES_TLS, WITHHELD, Fault, FindingCode
 
 LARGE_DOWNLOAD = 64 * 1024  # bytes; a body with a smaller length must end in time
 STREAM_S = 1.0  # how long a declared stream is still read, to see whether it breaks off
-_REDIRECTS = (301, 302, 303, 307, 308)
 _PLAIN = (b"", b"identity", b"none")  # values of Content-Encoding
 _NO_CLOSE_NOTIFY = re.compile("unexpected.*eof", re.IGNORECASE)  # libcurl has no error code for it
 _LENGTH = re.compile(rb"content-length:\s*(\d{1,30})")
@@ -62,7 +64,7 @@ class _Response(NamedTuple):
     content_type: bytes
     body: Body
     service_s: float
-    days_left: int | None  # of the certificate
+    validity: Validity | None  # of the certificate
     is_open: bool  # the probe has stopped waiting for the rest
 
 
@@ -76,9 +78,11 @@ async def probe(check: Endpoint, target: Target, attempt: Attempt, client: Clien
     most_redirects = _most_redirects(check)
     shared = _OPTIONS | _cookie_jar() if most_redirects else _OPTIONS
     service_s = 0.0
-    days_left = []
+    validities: list[tuple[Target, Validity | None]] = []
+    cause = 0  # a flag that explains a wrong status
     for hop in range(most_redirects + 1):
-        request = shared | _request(check, method, body, with_secrets=target[:3] == origin)
+        is_origin = target[:3] == origin
+        request = shared | _request(check, method, body, with_secrets=is_origin)
         try:
             response = await _fetch(check, target, attempt, client, request)
         except _ReconnectError:
@@ -86,21 +90,39 @@ async def probe(check: Endpoint, target: Target, attempt: Attempt, client: Clien
             response = await _fetch(check, target, attempt, client, request)
         status, location = response.status, response.location
         service_s += response.service_s
-        days_left.append(response.days_left)
-        if hop == most_redirects or status not in _REDIRECTS or not location:
+        validities.append((target, response.validity))
+
+        if status in REFUSING_STATUSES and not is_origin and (check.headers or check.credentials):
+            cause = WITHHELD
+        if status not in REDIRECT_STATUSES or not location or hop == most_redirects:
             break
+
+        had_tls = TYPES[target.scheme].tls
         target = _redirected(location)
-        if check.follows_own_redirects and target.host != attempt.target.host:
-            break
         if (status == 303 and method != "HEAD") or (status in (301, 302) and method == "POST"):
             method, body = "GET", None
-    result = Result(FindingCode.WRONG_STATUS, status)
+        if had_tls and not TYPES[target.scheme].tls:
+            # The new URL may repeat any part of the check's URL, in any encoding.
+            if check.secret_url or "?" in check.url or body:
+                cause = LEAVES_TLS
+                break
+            if check.has_secrets:
+                shared = _OPTIONS | _cookie_jar()  # a cookie may stand for the password
+        if check.follows_own_redirects and target.host != attempt.target.host:
+            break
+
+    result = Result(FindingCode.WRONG_STATUS, cause | status)
     if check.accepts(status):
         await take_turn(response.body, attempt, client.judging)
         result = _judge(check, response, attempt)
-    passing_days = judge_expiry(result, check, days_left[0]).certificate_days, *days_left[1:]
-    result.certificate_days = min((each for each in passing_days if each is not None), default=None)
     result.service_s = service_s
+
+    (_, own_validity), *redirected = validities
+    judge_expiry(result, check, own_validity)
+    for server, validity in redirected:
+        # With CERT, the URL's own certificate would otherwise count twice, with two dates.
+        if validity is not None and validity != own_validity:
+            note_expiry(result, server, validity)
     return result
 
 
@@ -142,7 +164,7 @@ async def _fetch(
             exchange.curl.getinfo_raw(pycurl.CONTENT_TYPE) or b"",
             exchange.body,
             exchange.service_s(is_open),
-            exchange.days_left(),
+            exchange.validity(),
             is_open,
         )
 
@@ -236,7 +258,7 @@ class _Exchange(CurlTransfer):
 
     def _may_stay_open(self) -> bool:
         """Whether the response is a stream, or a large download that is still arriving."""
-        if not self._has_head or (_most_redirects(self.check) and self.status() in _REDIRECTS):
+        if not self._has_head or (_most_redirects(self.check) and self.status() in REDIRECT_STATUSES):
             return False
         if self._length is None or self._is_stream():
             return True
@@ -308,7 +330,9 @@ class _Exchange(CurlTransfer):
     def _unfinished(self, saw: FindingCode, fault: Fault) -> ProbeError:
         """Return the result of a transfer that has failed or timed out, according to how far it got."""
         if (status := self.status()) >= 200:
-            if not self.check.accepts(status) and not (_most_redirects(self.check) and status in _REDIRECTS):
+            if not self.check.accepts(status) and not (
+                _most_redirects(self.check) and status in REDIRECT_STATUSES
+            ):
                 return ProbeError(FindingCode.WRONG_STATUS, status)
             return ProbeError(saw, Fault.INCOMPLETE if fault is Fault.NO_RESPONSE else fault)
         return ProbeError(saw, Fault.TLS if self.in_handshake() else fault)

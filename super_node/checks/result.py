@@ -2,9 +2,12 @@
 
 from __future__ import annotations
 
+import math
+import time
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from fractions import Fraction
+from typing import NamedTuple
 
 from super_node.ledger.measurement.findings import (
     FAILED,
@@ -17,6 +20,7 @@ from super_node.ledger.measurement.findings import (
     SILENT,
     SKIPPED,
     FindingCode,
+    join_count,
     join_position,
     join_skipped,
     join_status,
@@ -25,13 +29,21 @@ from super_node.ledger.measurement.findings import (
 Number = int | Fraction
 
 
+class ExpiringCertificate(NamedTuple):
+    """A certificate whose notice is due. fails_at: the Unix time from which it fails the check."""
+
+    fails_at: float
+    host: str
+    port: int
+    position: int = 0  # which of several checks, from 1
+
+
 @dataclass(slots=True)
 class Result:
     """What a probe saw. `FindingCode` describes the number.
 
     note: for the node's log; never contains a secret. service_s: the time that WITHIN limits, if the service
-    responded. value: the number at the path of FRESH. queued_s: how long the lookup waited for a thread.
-    certificate_days: for how many more whole days the certificates pass the check."""
+    responded. value: the number at the path of FRESH. queued_s: how long the lookup waited for a thread."""
 
     saw: FindingCode
     number: int = 0
@@ -39,15 +51,31 @@ class Result:
     service_s: float | None = None
     value: Number | None = None
     queued_s: float = 0.0
-    certificate_days: int | None = None
+    expiring: tuple[ExpiringCertificate, ...] = ()
     address: str = ""  # the lowest address of the check's own host, if its name was resolved
     has_moved: bool = False  # to an address that is not dialed: see checks/last_addresses.py
 
-    def for_finding(self) -> tuple[FindingCode, int]:
-        """Return the code and the number of the finding."""
-        if self.saw in (FindingCode.STATUS, FindingCode.PASSED, FindingCode.PARTLY_PASSED):
-            return self.saw, join_status(self.number, self.certificate_days)
-        return self.saw, self.number
+    def for_finding(self, turn: int = 0) -> tuple[FindingCode, int]:
+        """Return the code and the number of the finding.
+
+        A finding has room for one certificate. `turn` counts the service's turns, and selects it."""
+        if self.saw not in PASSED or not self.expiring:
+            return self.saw, self.number
+
+        certificates = _distinct(self.expiring)
+        certificate = certificates[turn % len(certificates)]
+        status = self.number
+        if self.saw is FindingCode.PASSED:
+            status = join_count(self.number, certificate.position)
+        return self.saw, join_status(status, math.floor((certificate.fails_at - time.time()) / 3600))
+
+
+def _distinct(certificates: Sequence[ExpiringCertificate]) -> list[ExpiringCertificate]:
+    """Keep only the first use of a certificate that several checks or redirects share."""
+    first_uses: dict[tuple[float, str, int], ExpiringCertificate] = {}
+    for certificate in certificates:
+        first_uses.setdefault((certificate.fails_at, certificate.host, certificate.port), certificate)
+    return list(first_uses.values())
 
 
 def combine(results: Sequence[Result]) -> Result:
@@ -58,7 +86,7 @@ def combine(results: Sequence[Result]) -> Result:
     results = [_with_origin(each) for each in results]
     if len(results) == 1:
         return results[0]
-    passed = [each for each in results if each.saw in PASSED]
+    passed = {position: each for position, each in enumerate(results, 1) if each.saw in PASSED}
     others = {position: each for position, each in enumerate(results, 1) if each.saw not in PASSED}
     if not others:
         return _summary(passed, FindingCode.PASSED, len(results))
@@ -91,10 +119,12 @@ def _rank(result: Result) -> int:
     return 2 if result.has_moved else 3
 
 
-def _summary(passed: Sequence[Result], saw: FindingCode, number: int, note: str = "") -> Result:
-    days = min((each.certificate_days for each in passed if each.certificate_days is not None), default=None)
-    slowest_s = max(each.service_s or 0 for each in passed)
-    return Result(saw, number, note, service_s=slowest_s, certificate_days=days)
+def _summary(passed: dict[int, Result], saw: FindingCode, number: int, note: str = "") -> Result:
+    """Return the result of the checks that have passed, which are given by their positions."""
+    summary = Result(saw, number, note, service_s=max(each.service_s or 0 for each in passed.values()))
+    for position, result in passed.items():
+        summary.expiring += tuple(certificate._replace(position=position) for certificate in result.expiring)
+    return summary
 
 
 class ProbeError(Exception):

@@ -456,7 +456,7 @@ class Schedule:
 
     def _report_on(self, job: _Job, result: Result) -> None:
         report, order = self._report, self._order
-        saw, number = result.for_finding()
+        saw, number = result.for_finding(order.tests.interval // order.tests.turn_every)
         after_s = (job.moment if job.began is None else job.began) - order.opened
         report.findings[job.name] = pack(saw, number, 1000 * after_s, 1000 * (result.service_s or 0))
         if result.note and len(report.notes) < MOST_NOTES:

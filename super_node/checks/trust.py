@@ -17,7 +17,7 @@ from functools import cached_property, lru_cache
 from operator import attrgetter
 from pathlib import Path
 
-from super_node.checks.certificates import ChainLink, Name, chain_link, der_of, public_key
+from super_node.checks.certificates import ChainLink, Name, Validity, chain_link, der_of, public_key
 
 MOST_CHAIN = 10  # certificates of a service that CERT considers
 MOST_PINS = 200_000  # more than a cluster can have at once
@@ -27,7 +27,7 @@ _BUNDLES = (
     *("/etc/ssl/ca-bundle.pem", "/etc/ssl/cert.pem"),
 )
 _CERTIFICATE = re.compile(rb"-----BEGIN (?:TRUSTED )?CERTIFICATE-----[^-]+-----END [A-Z ]+-----")
-_EXPIRES = attrgetter("expires")
+_EXPIRES = attrgetter("validity")
 
 Served = dict[bytes, bytes]  # a certificate, as libcurl describes it
 
@@ -68,31 +68,36 @@ class Trust:
             del self.pinned_keys[next(iter(self.pinned_keys))]
         return True
 
-    def expiry(self, chain: list[Served]) -> float:
-        """Return when the first certificate expires between the service's own, chain[0], and a trusted CA.
+    def first_to_expire(self, chain: list[Served]) -> Validity:
+        """Return the dates of the first certificate to expire between the service's own and a trusted CA.
 
-        A certificate that is sent but not needed, such as a cross-signed root, does not count."""
-        expiry, *later = (_seconds(each[b"Expire date"]) for each in chain[:MOST_CHAIN])
-        if min(later, default=expiry) >= expiry:
-            return expiry
+        chain[0] is the service's own. A certificate that is sent but not needed, such as a cross-signed root,
+        does not count."""
+        first, *later = map(_validity, chain[:MOST_CHAIN])
+        if min(later, default=first).expires >= first.expires:
+            return first
         current, *others = (_link(served[b"Cert"]) for served in chain[:MOST_CHAIN])
         while current is not None and current.issuer not in self._anchors:
             issuers = [other for other in others if other and other.subject == current.issuer]
             if current := max(issuers, key=_EXPIRES, default=None):
                 others.remove(current)
-                expiry = min(expiry, current.expires)
-        return min(expiry, self._anchors[current.issuer]) if current else expiry
+                first = min(first, current.validity)
+        return min(first, self._anchors[current.issuer]) if current else first
 
     @cached_property
-    def _anchors(self) -> dict[Name, float]:
-        """When the last trusted CA with each name expires."""
+    def _anchors(self) -> dict[Name, Validity]:
+        """The dates of the trusted CA with each name that expires last."""
         cas = sorted(filter(None, map(_link, self._cas)), key=_EXPIRES)
-        return {ca.subject: ca.expires for ca in cas}
+        return {ca.subject: ca.validity for ca in cas}
 
 
 def fingerprint(served: Served) -> str:
     """Return a certificate's SHA-256 fingerprint as OpenSSL prints it."""
     return hashlib.sha256(der_of(served[b"Cert"])).digest().hex(":").upper()
+
+
+def _validity(served: Served) -> Validity:
+    return Validity(expires=_seconds(served[b"Expire date"]), begins=_seconds(served[b"Start date"]))
 
 
 @lru_cache(maxsize=1000)

@@ -80,16 +80,16 @@ class _Session(CurlTransfer):
         """The service's time is that of the replies, or else that of the upgrade. Raises ProbeError."""
         check, info = self.check, self.curl.getinfo
         await self._upgrade()
-        days_left = self.days_left()
+        validity = self.validity()
         if check.send or check.text or check.paths:
             result = await self._converse()
         else:
             took_s = info(pycurl.STARTTRANSFER_TIME) - info(pycurl.PRETRANSFER_TIME)
             result = Result(FindingCode.PASSED, service_s=self.line.service_s(took_s, self._upgraded_at))
-            self.attempt.if_late = judge_expiry(result, check, days_left)
+            self.attempt.if_late = judge_expiry(result, check, validity)
             if await self._breaks_off():
                 result = Result(FindingCode.GARBLED, Fault.CLOSED_AT_ONCE)
-        self.attempt.if_late = judge_expiry(result, check, days_left)
+        self.attempt.if_late = judge_expiry(result, check, validity)
         self._send(CloseConnection(_NORMAL_CLOSURE))
         await asyncio.sleep(0)  # libcurl sends it in the next iteration
         return result

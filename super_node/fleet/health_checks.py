@@ -22,13 +22,14 @@ from super_node.ledger.enrollment.followers import EXCUSED
 from super_node.ledger.enrollment.services import to_test, upcoming
 from super_node.ledger.enrollment.terms import MAX_CHECKS
 from super_node.ledger.measurement.check_types import Check
-from super_node.ledger.measurement.findings import FINDING, FindingCode, Findings, pack
+from super_node.ledger.measurement.findings import FINDING, FindingCode, Findings, pack, without_details
 from super_node.ledger.measurement.intervals import OpenInterval
 from super_node.machine.machine import Machine
 from super_node.raft.access import Raft
 from super_node.raft.core.invariants import ProtocolViolation
 from super_node.raft.request import NEVER
 from super_node.raft.worker.clock import TOLERANCE_MS
+from super_node.runtime.rules import Rules
 
 # The most findings that the leader accepts from one node in one interval. on_findings() counts a resent
 # finding in addition to the stored one, so the limit must be at least twice the number of checks.
@@ -193,6 +194,8 @@ class HealthChecks:
         """Take the tester's findings, and discard those that belong to an earlier interval."""
         while self._tester is not None and self._tester.found:
             number, findings = self._tester.found.popleft()
+            if self._machine.rules < Rules.FINDING_DETAILS:
+                findings = {name: without_details(finding) for name, finding in findings.items()}
             if number == self._own.number:
                 self._add_findings(findings)
 

@@ -11,7 +11,7 @@ from super_node.ledger.arguments import MEMBER_PREFIX
 from super_node.ledger.enrollment.followers import ACTIVE, BANNED, LEFT, BanReason
 from super_node.ledger.enrollment.requests import RequestKind, RequestState
 from super_node.ledger.measurement.descriptions import REDIRECT_STATUSES
-from super_node.ledger.measurement.findings import FindingCode, split_position
+from super_node.ledger.measurement.findings import LEAVES_TLS, WITHHELD, FindingCode, split_position
 from super_node.ledger.measurement.push_urls import KEPT_DAYS
 from super_node.ledger.measurement.unmeasured import LOCKOUT_DAYS, NEW_CA
 from super_node.ledger.measurement.uptime import REPORTED_DOWN, split_reason
@@ -191,7 +191,7 @@ def _outage_reason(event: Event, notice: OutageNotice) -> str:
     code, number = split_reason(notice.reason)
     if split_position(code, number)[0]:
         return without_urls(event.why)  # it names the check
-    if code == FindingCode.WRONG_STATUS:
+    if code == FindingCode.WRONG_STATUS and not number & (LEAVES_TLS | WITHHELD):
         reason = f"unexpected HTTP status {number}"
         if number in REDIRECT_STATUSES:
             reason += " (set or raise REDIRECTS to follow it)"
@@ -244,7 +244,14 @@ def _recovery(event: Event, notice: UpNotice | StableNotice, network: NetworkFac
 
 def _certificate(notice: CertificateNotice, network: NetworkFacts) -> Letter:
     name = as_text(notice.name or notice.follower)
-    subject = f"The certificate of {name} expires soon: renew it within {_days(notice.days_left)}"
+    if notice.position:
+        name += f" (check {notice.position})"
+    if notice.hours_left is None:
+        time_left = _days(notice.days_left)
+    else:
+        time_left = counted(notice.hours_left, "hour") if notice.hours_left else "less than an hour"
+
+    subject = f"The certificate of {name} expires soon: renew it within {time_left}"
     cost = _downtime_cost(network)
     effect = f"The service is up. Once the certificate expires, the service counts as down, which {cost}."
     return Letter(subject, [f"{subject}.", effect], service_link(notice.follower))

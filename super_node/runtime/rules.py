@@ -189,6 +189,8 @@ class Rules(IntEnum):
     SHORTEST_PERIOD = 14  # a first period that was planned in its last millisecond ends like any other
 
     OUTSIDE_EDITS = 15  # the ledger records every value that was last set outside a sheet
+    FINDING_DETAILS = 15  # a finding says what a redirect has withheld, and which certificate expires when
+    OWN_CERTIFICATES = 15  # each certificate of a service has its own notices
 
 
 FIRST, NEWEST = int(min(Rules)), int(max(Rules))

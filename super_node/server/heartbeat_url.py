@@ -11,6 +11,7 @@ import logging
 import threading
 import time
 import urllib.request
+from typing import Any
 from urllib.error import HTTPError
 
 from super_node.ledger.notification.leases import Lease
@@ -109,11 +110,28 @@ def _is_measuring(ledger: Ledger, now_ms: int) -> bool:
     return unmeasured_services < probed_services
 
 
+class _WithinTls(urllib.request.HTTPRedirectHandler):
+    """Follows no redirect out of TLS, because the URL is a secret, which the new URL may repeat."""
+
+    def redirect_request(self, request: urllib.request.Request, *response: Any) -> Any:  # type: ignore[override]
+        redirected = super().redirect_request(request, *response)
+        if redirected is not None and request.type == "https" and redirected.type != "https":
+            response[0].close()
+            raise _LeavesTlsError
+        return redirected
+
+
+class _LeavesTlsError(Exception):
+    """An https URL has redirected to one without TLS."""
+
+
 def _request(url: str) -> str:
     """Send a GET request. Return a description of the failure, or "" if the request succeeds."""
     try:
         request = urllib.request.Request(url, headers={"User-Agent": "super-node"})
-        urllib.request.urlopen(request, timeout=TIMEOUT_S).close()
+        urllib.request.build_opener(_WithinTls).open(request, timeout=TIMEOUT_S).close()
+    except _LeavesTlsError:
+        return "redirects from https to http, which would reveal the URL"
     except HTTPError as error:
         error.close()
         return f"responds with status {error.code}"

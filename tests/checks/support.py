@@ -23,7 +23,7 @@ from super_node.checks.rounds import Setup
 from super_node.ledger.measurement.check_parser import parse_check
 from super_node.ledger.measurement.check_types import Check
 from super_node.ledger.measurement.descriptions import describe, name_part
-from super_node.ledger.measurement.findings import FindingCode
+from super_node.ledger.measurement.findings import FindingCode, split_status
 from super_node.settings import CheckSettings
 from tests.support.services import Answer
 
@@ -44,6 +44,12 @@ def certificate(subject: str, issuer: str, days: int) -> bytes:
         else x509.BasicConstraints(True, None)
     )
     return builder.add_extension(use, False).sign(key_of(issuer), hashes.SHA256()).public_bytes(Encoding.PEM)
+
+
+def days_noticed(result: Result) -> int | None:
+    """Return the whole days in a finding's notice of a certificate, if it has one."""
+    _, expiry = split_status(*result.for_finding())
+    return None if expiry is None else expiry.hours // 24
 
 
 def setup(networks: tuple[str, ...] = ("127.0.0.1",), ca: str = "", reference: tuple[str, ...] = ()) -> Setup:

@@ -21,7 +21,7 @@ def test_the_public_cas_are_read_correctly() -> None:
     for pem in pems:
         expected = x509.load_pem_x509_certificate(pem)
         link = chain_link(der_of(pem))
-        assert link.expires == expected.not_valid_after_utc.timestamp()
+        assert link.validity.expires == expected.not_valid_after_utc.timestamp()
         words = [str(part.value).encode().lower().split() for part in expected.subject]
         assert [value.split() for value in link.subject[1::2]] == words
         key = expected.public_key().public_bytes(Encoding.DER, PublicFormat.SubjectPublicKeyInfo)
@@ -31,7 +31,7 @@ def test_the_public_cas_are_read_correctly() -> None:
 def test_a_year_after_2049_has_four_digits() -> None:
     pem = certificate("root", "root", 36_500)
     expected = x509.load_pem_x509_certificate(pem).not_valid_after_utc
-    assert chain_link(der_of(pem)).expires == expected.timestamp()
+    assert chain_link(der_of(pem)).validity.expires == expected.timestamp()
 
 
 def test_a_name_does_not_depend_on_its_string_type() -> None:

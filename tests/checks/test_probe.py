@@ -21,10 +21,10 @@ from super_node.checks.probe import Prober
 from super_node.checks.result import Result
 from super_node.ledger.measurement.check_parser import parse_check
 from super_node.ledger.measurement.check_types import Check
-from super_node.ledger.measurement.findings import Fault, FindingCode, split_status
+from super_node.ledger.measurement.findings import Fault, FindingCode
 from super_node.raft.security.authority import DAYS
 from super_node.raft.security.certificates import Files, node_name
-from tests.checks.support import CHUNKED, endless, results, seen, setup
+from tests.checks.support import CHUNKED, days_noticed, endless, results, seen, setup
 from tests.support.certificates import Authority
 from tests.support.ports import free_port
 from tests.support.services import WELL, Answer, page, service, silence
@@ -342,8 +342,7 @@ def test_an_expiring_certificate_is_in_the_finding(authority: Authority) -> None
     with service(tls=files) as it:
         url = it.url("https")
         found = results(*(Check(url, certificate_days=days) for days in (None, 1, 14)), ca=files.ca)
-    assert [each.certificate_days for each in found] == [14, 13, 0]
-    assert [split_status(each.for_finding()[1]) for each in found] == [(200, None), (200, 13), (200, 0)]
+    assert [days_noticed(each) for each in found] == [None, 13, 0]
 
 
 def test_the_certificate_of_a_redirect_expires_too(authority: Authority) -> None:
@@ -353,7 +352,7 @@ def test_the_certificate_of_a_redirect_expires_too(authority: Authority) -> None
         moved = f"HTTP/1.1 301 Moved\r\nLocation: {it.url('https')}\r\nContent-Length: 0\r\n\r\n".encode()
         with service(lambda sock: sock.sendall(moved)) as first:
             (result,) = results(Check(first.url("http"), redirects=1), ca=files.ca)
-    assert (result.saw, result.certificate_days) == (FindingCode.STATUS, 2)
+    assert (result.saw, days_noticed(result)) == (FindingCode.STATUS, 2)
 
 
 def test_no_tls_session_is_resumed(tls: Files) -> None:

@@ -20,7 +20,7 @@ from super_node.checks.result import Result
 from super_node.ledger.measurement.check_types import TYPES
 from super_node.ledger.measurement.findings import PASSED, Fault, FindingCode
 from super_node.raft.security.certificates import Files
-from tests.checks.support import certificate, key_of, parsed, results, saw, seen, setup
+from tests.checks.support import certificate, days_noticed, key_of, parsed, results, saw, seen, setup
 from tests.conftest import require_tool
 from tests.support import servers
 from tests.support.services import page, service, silence
@@ -59,8 +59,8 @@ def server_for(scheme: str, files: Files):
 def test_every_type_judges_the_certificate_alike(scheme: str, tmp_path: Path) -> None:
     files = shop(tmp_path, days=20)
     key = key_of("shop.test").public_key().public_bytes(Encoding.DER, PublicFormat.SubjectPublicKeyInfo)
-    expected = {  # for a pass: the days until the check fails
-        "shop.test": 20,
+    expected = {  # for a pass: the days until the check fails, if the notice is due
+        "shop.test": None,
         "shop.test CERT 15": 5,
         "shop.test CERT 21": (FindingCode.CERTIFICATE_ENDS, 20),
         "other.test": (FindingCode.BAD_CERTIFICATE, 62),
@@ -75,7 +75,7 @@ def test_every_type_judges_the_certificate_alike(scheme: str, tmp_path: Path) ->
         checks = [parsed(f"{scheme}://{each} CONNECT 127.0.0.1:{port}") for each in expected]
         found = results(*checks, ca=files.ca, resolve=lambda _: [])
         assert seen(checks[0]) == (FindingCode.BAD_CERTIFICATE, 20)
-    shown = (each.certificate_days if each.saw in PASSED else each.for_finding() for each in found)
+    shown = (days_noticed(each) if each.saw in PASSED else each.for_finding() for each in found)
     assert dict(zip(expected, shown, strict=True)) == expected
 
 
@@ -131,7 +131,7 @@ def test_a_replaced_certificate_fails_at_once_and_its_expiry_is_noticed_soon(tmp
 
     assert {each.saw for each in after_replacement(-2)} == {FindingCode.BAD_CERTIFICATE}
     assert {each.saw for each in after_replacement(3, "CERT 7")} == {FindingCode.CERTIFICATE_ENDS}
-    assert [each.certificate_days for each in after_replacement(3)[-2:]] == [3, 3]
+    assert [days_noticed(each) for each in after_replacement(3)[-2:]] == [3, 3]
 
 
 def test_damaged_cas_are_skipped(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -11,8 +11,8 @@ from tests.ledger.ledger_driver import Driver
 # One letter for what each node saw, node 1 first.
 LETTERS = {
     "+": (FindingCode.STATUS, 200),
-    "c": (FindingCode.STATUS, join_status(200, 13)),  # the certificate passes for 13 more days
-    "C": (FindingCode.STATUS, join_status(200, 2)),
+    "c": (FindingCode.STATUS, join_status(200, 13 * 24)),  # the certificate passes for 13 more days
+    "C": (FindingCode.STATUS, join_status(200, 2 * 24)),
     "e": (FindingCode.CERTIFICATE_ENDS, 6),
     "5": (FindingCode.WRONG_STATUS, 500),
     "r": (FindingCode.REFUSED, 0),

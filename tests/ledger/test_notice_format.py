@@ -24,6 +24,7 @@ STORED: list[tuple[NoticeContent, tuple[Any, ...]]] = [
     (kinds.UpNotice("a", "A", 5, 6), ("up", "a", 5, 6, "A")),
     (kinds.StableNotice("a", "A", 5), ("stable", "a", 5, 0, "A")),
     (kinds.CertificateNotice("a", "A", 5), ("certificate", "a", 5, 0, "A")),
+    (kinds.CertificateNotice("a", "A", 0, 0, 2), ("certificate", "a", 0, 201, "A")),
     (kinds.PayAtRiskNotice("a", 5, 6, "99.5"), ("pay at risk", "a", 5, 6, "99.5")),
     (kinds.MovedNotice("a", "http://x", "http://y"), ("moved", "a", 0, 0, "http://x http://y")),
     (kinds.BanWarningNotice("a", 2, 3, in_outage=True), ("warning", "a", 2, 3, "outage")),

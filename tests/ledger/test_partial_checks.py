@@ -5,14 +5,14 @@ from __future__ import annotations
 import msgspec
 import pytest
 
-from super_node.checks.result import Result, combine
+from super_node.checks.result import ExpiringCertificate, Result, combine
 from super_node.ledger.measurement.findings import FindingCode, Findings, pack
 from super_node.operations.unmeasured import UnmeasuredServices
 from tests.ledger.ledger_driver import Driver, under_rules
 
 RESULTS = {
     "+": Result(FindingCode.STATUS, 200),
-    "c": Result(FindingCode.STATUS, 200, certificate_days=2),
+    "c": Result(FindingCode.STATUS, 200, expiring=(ExpiringCertificate(2.0**32, "a", 443),)),
     "5": Result(FindingCode.WRONG_STATUS, 503),
     "b": Result(FindingCode.BUSY),
     "f": Result(FindingCode.FORBIDDEN),

@@ -8,7 +8,9 @@ from super_node.ledger.measurement.check_types import Check, Endpoint
 from super_node.ledger.measurement.findings import (
     JOINED_LATE,
     LARGEST_NUMBER,
+    LEAVES_TLS,
     MOVED,
+    WITHHELD,
     Fault,
     FindingCode,
     split_condition,
@@ -19,6 +21,7 @@ from super_node.ledger.measurement.findings import (
 from super_node.runtime.rules import NEWEST, Rules
 
 REDIRECT_STATUSES = (301, 302, 303, 307, 308)
+REFUSING_STATUSES = (401, 403)
 MAX_PART = 100  # characters of a URL or a condition in a description
 
 # Before Rules.CURL_PROBES.
@@ -104,6 +107,21 @@ _DETAILS: dict[tuple[int, int], str] = {
             f"wrong status {status} (HTTP; set or raise REDIRECTS to follow it)"
         )
         for status in REDIRECT_STATUSES
+    },
+    # No finding has these flags before Rules.FINDING_DETAILS.
+    **{
+        (FindingCode.WRONG_STATUS, LEAVES_TLS | status): (
+            f"redirect {status} from https to http not followed, as it would send the URL's secret, its "
+            "query or BODY without TLS (check the final https URL instead)"
+        )
+        for status in REDIRECT_STATUSES
+    },
+    **{
+        (FindingCode.WRONG_STATUS, WITHHELD | status): (
+            f"wrong status {status} after a redirect to another scheme, host or port, from which the "
+            "password and headers were withheld (check the final URL instead)"
+        )
+        for status in REFUSING_STATUSES
     },
     (FindingCode.NO_TEXT, 0): "connection ended without the text",
     (FindingCode.SLOW, 0): "answered too slowly (connection)",
@@ -201,9 +219,9 @@ def _describe_finding(
     template = templates[finding]
 
     if finding in (FindingCode.STATUS, FindingCode.PASSED):
-        status, certificate_days = split_status(number)
+        status, expiry = split_status(finding, number)
         description = _DETAILS.get((finding, status), template.format(status))
-        if certificate_days is not None:
+        if expiry is not None:
             description += " (certificate expires soon)"
         return finding, description
 
@@ -228,7 +246,8 @@ def _partly_passed(number: int, part: str) -> str:
     clauses = [f"{part or f'check {each}'}: {_WORDS[cause]}" for each in positions[:1]]
     clauses += [f"check {each}: not probed" for each in positions[1:]]
     words = "; ".join([*clauses, "the rest passed"])
-    return words if split_status(number)[1] is None else f"{words} (certificate expires soon)"
+    _, expiry = split_status(FindingCode.PARTLY_PASSED, number)
+    return words if expiry is None else f"{words} (certificate expires soon)"
 
 
 def name_part(check: Check, code: int, number: int) -> str:

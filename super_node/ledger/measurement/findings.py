@@ -11,6 +11,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from enum import IntEnum
 from functools import cache, cached_property
 from itertools import compress, count, repeat
+from typing import NamedTuple
 
 import msgspec
 
@@ -36,11 +37,11 @@ class FindingCode(IntEnum):
     STATUS = 10  # number: see join_status
     CONNECTED = 11
     PONG = 12
-    PASSED = 13  # another type, or several checks. number: join_status with the count of checks, or with 0
+    PASSED = 13  # another type, or several checks. number: join_status with join_count, or with 0
     PARTLY_PASSED = 14  # all checks that the node could run. number: join_status with join_skipped
     # It answered, but not as it should.
-    WRONG_STATUS = 20  # number: the status
-    NO_TEXT = 21  # likewise; 0 for tcp
+    WRONG_STATUS = 20  # number: the status, perhaps with LEAVES_TLS or WITHHELD
+    NO_TEXT = 21  # number: the status; 0 for tcp
     SLOW = 22  # likewise
     CERTIFICATE_ENDS = 23  # number: whole days left
     BAD_CERTIFICATE = 24  # number: OpenSSL's X509_V_ERR
@@ -99,26 +100,67 @@ NOT_MOVED, MOVED = 1, 2
 JOINED_LATE = 1  # the number of BUSY since Rules.LATE_STARTS: the node had too little of the interval left
 # The log has indexes into this tuple.
 SKIPPED = (FindingCode.FORBIDDEN, FindingCode.UNDIALABLE, FindingCode.OFFLINE, FindingCode.UNUSABLE)
-CERTIFICATE_NOTICE_DAYS = 14  # how long before a certificate fails the check its owner is notified
+CERTIFICATE_NOTICE_DAYS = 14  # the earliest notice before a certificate fails the check
 _STATUS_BITS, _FAULT_BITS, _NUMBER_BITS = 10, 6, 12
 _POSITION_BITS = 8  # one for each check of a service
 LARGEST_NUMBER = (1 << _NUMBER_BITS) - 1  # beside a position
+# Flags beside the status of WRONG_STATUS, since Rules.FINDING_DETAILS.
+LEAVES_TLS = 1 << _STATUS_BITS  # the redirect was not followed, because it would send a secret without TLS
+WITHHELD = 2 << _STATUS_BITS  # a redirect has led to another origin, which got no headers and no password
+# Above the status, 1 to 14 mean 0 to 13 days. Since Rules.FINDING_DETAILS, 15 to 62 mean 0 to 47 hours.
+_FIRST_HOUR = CERTIFICATE_NOTICE_DAYS + 1
+EXACT_HOURS = 48
+_COUNT_BITS = 4
 
 
-def join_status(status: int, certificate_days: int | None) -> int:
-    """Return the number of FindingCode.STATUS.
+class Expiry(NamedTuple):
+    """A certificate that will soon fail its check: in at least `hours`, and less than `hours + precision`."""
 
-    certificate_days: for how many more whole days the certificate passes
-    the check. It is included if it is below CERTIFICATE_NOTICE_DAYS, since Rules.OUTAGE_NOTICES."""
-    if certificate_days is None or certificate_days >= CERTIFICATE_NOTICE_DAYS:
+    hours: int
+    precision: int
+    position: int  # which of several checks, from 1; 0 for the only check, or if a check was skipped
+
+
+def join_status(status: int, certificate_hours: int | None) -> int:
+    """Return the number of a pass.
+
+    certificate_hours: for how many more whole hours a certificate passes the check, if its notice is due."""
+    if certificate_hours is None:
         return status
-    return (max(certificate_days, 0) + 1) << _STATUS_BITS | status
+    if certificate_hours < EXACT_HOURS:
+        return (_FIRST_HOUR + max(certificate_hours, 0)) << _STATUS_BITS | status
+    return min(certificate_hours // 24 + 1, CERTIFICATE_NOTICE_DAYS) << _STATUS_BITS | status
 
 
-def split_status(number: int) -> tuple[int, int | None]:
-    """Return the two values that join_status has included."""
-    days, status = divmod(number, 1 << _STATUS_BITS)
-    return status, days - 1 if days else None
+def join_count(checks: int, position: int) -> int:
+    """Return the status of FindingCode.PASSED. position: the check with the expiring certificate, or 0."""
+    return position << _COUNT_BITS | checks
+
+
+def split_status(code: int, number: int) -> tuple[int, Expiry | None]:
+    """Return the status of a pass, or its count of checks, and the certificate that expires soon."""
+    time_left, status = divmod(number, 1 << _STATUS_BITS)
+    if not time_left:
+        return status, None
+
+    position = 0
+    if code == FindingCode.PASSED:
+        position, status = divmod(status, 1 << _COUNT_BITS)
+    if time_left >= _FIRST_HOUR:
+        return status, Expiry(time_left - _FIRST_HOUR, 1, position)
+    return status, Expiry(24 * (time_left - 1), 24, position)
+
+
+def without_details(finding: bytes) -> bytes:
+    """Return a packed finding as the rules before Rules.FINDING_DETAILS know it."""
+    code, number, delay_ms, duration_ms = FINDING.unpack(finding)
+    if code == FindingCode.WRONG_STATUS:
+        number &= ~(LEAVES_TLS | WITHHELD)
+    elif code in PASSED:
+        number, expiry = split_status(code, number)
+        if expiry is not None:
+            number |= (expiry.hours // 24 + 1) << _STATUS_BITS
+    return FINDING.pack(code, number, delay_ms, duration_ms)
 
 
 def join_skipped(cause: FindingCode, positions: Iterable[int]) -> int:
@@ -130,7 +172,7 @@ def join_skipped(cause: FindingCode, positions: Iterable[int]) -> int:
 
 def split_skipped(number: int) -> tuple[FindingCode, list[int]]:
     """Return the two values of join_skipped from the number of FindingCode.PARTLY_PASSED."""
-    cause = SKIPPED[split_status(number)[0] >> _POSITION_BITS]
+    cause = SKIPPED[split_status(FindingCode.PARTLY_PASSED, number)[0] >> _POSITION_BITS]
     return cause, [bit + 1 for bit in range(_POSITION_BITS) if number >> bit & 1]
 
 

@@ -7,7 +7,7 @@ from functools import lru_cache
 from typing import Any, Final
 
 from super_node.ledger.measurement.descriptions import describe
-from super_node.ledger.measurement.findings import PASSED, SILENT, FindingCode, split_status
+from super_node.ledger.measurement.findings import PASSED, SILENT, Expiry, FindingCode, split_status
 
 # A plain int is found faster than a member of an enum.
 _PASSED: Final = set(map(int, PASSED))
@@ -52,16 +52,16 @@ def median_ms(found: dict[int, bytes]) -> int | None:
     return times[len(times) // 2] if times else None
 
 
-def certificate_days(found: dict[int, bytes]) -> list[int]:
-    """Return the days until the certificate fails the check, from each node that saw it expire soon."""
-    all_days = []
+def expiries_in(found: dict[int, bytes]) -> list[Expiry]:
+    """Return the certificate of each node that saw one expire soon."""
+    expiries = []
     for each in found.values():
         number = _number(each)
         if number > _LARGEST_STATUS and each[0] in _WITH_CERTIFICATE:
-            days = split_status(number)[1]
-            if days is not None:
-                all_days.append(days)
-    return all_days
+            expiry = split_status(each[0], number)[1]
+            if expiry is not None:
+                expiries.append(expiry)
+    return expiries
 
 
 def part_of(parts: tuple[tuple[int, int, str], ...], code: int, number: int) -> str:

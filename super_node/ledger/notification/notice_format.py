@@ -86,7 +86,11 @@ def to_columns(notice: NoticeContent) -> NoticeColumns:  # noqa: C901
         case StableNotice():
             return NoticeColumns(NoticeKind.STABLE, notice.follower, notice.up_since, text=notice.name)
         case CertificateNotice():
-            return NoticeColumns(NoticeKind.CERTIFICATE, notice.follower, notice.days_left, text=notice.name)
+            hours = 0 if notice.hours_left is None else notice.hours_left + 1
+            details = 100 * notice.position + hours
+            return NoticeColumns(
+                NoticeKind.CERTIFICATE, notice.follower, notice.days_left, details, notice.name
+            )
         case PayAtRiskNotice():
             return NoticeColumns(
                 NoticeKind.PAY_AT_RISK,
@@ -171,7 +175,8 @@ def from_columns(kind: str, about: str, number: int, of: int, text: str) -> Noti
         case NoticeKind.STABLE:
             return StableNotice(follower=about, name=text, up_since=number)
         case NoticeKind.CERTIFICATE:
-            return CertificateNotice(follower=about, name=text, days_left=number)
+            position, hours = divmod(of, 100)
+            return CertificateNotice(about, text, number, hours - 1 if hours else None, position)
         case NoticeKind.PAY_AT_RISK:
             return PayAtRiskNotice(follower=about, spare_ms=number, period_until=of, uptime_percent=text)
         case NoticeKind.MOVED:

@@ -137,6 +137,8 @@ class CertificateNotice(Struct, frozen=True):
     follower: str
     name: str
     days_left: int
+    hours_left: int | None = None  # only in the last two days
+    position: int = 0  # which of several checks, from 1
 
 
 class PayAtRiskNotice(Struct, frozen=True):

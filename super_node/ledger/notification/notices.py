@@ -42,7 +42,7 @@ from super_node.ledger.notification.notice_kinds import (
     UnmeasuredNotice,
     UpNotice,
 )
-from super_node.ledger.notification.watch import DOWN_AFTER, Watch
+from super_node.ledger.notification.watch import DOWN_AFTER, SeenCertificates, Watch
 from super_node.runtime.rules import Rules
 
 MAX_NOTICES = 50_000  # the oldest go
@@ -168,17 +168,14 @@ class Notices:
         follower: Follower,
         terms: AllTerms,
         measured: uptime.Measured,
-        days: list[int],
-        nodes: int,
+        seen: SeenCertificates,
     ) -> None:
-        """Note what a turn changes for the follower's owner. Its time is counted already.
-
-        days: from certificate_days(). nodes: how many have a finding."""
+        """Note what a turn changes for the follower's owner. Its time is counted already."""
         watch = self.watched.get(follower.id)
         if measured.health == uptime.DOWN:
             self._turn_failed(when, follower, terms, watch or Watch(), measured.reason)
-        elif measured.health == uptime.UP and (watch or days):
-            self._turn_passed(when, follower, terms, days, nodes)
+        elif measured.health == uptime.UP and (watch or seen.expiries):
+            self._turn_passed(when, follower, terms, seen)
 
     def _turn_failed(
         self, when: When, follower: Follower, terms: AllTerms, watch: Watch, reason: int
@@ -199,25 +196,28 @@ class Notices:
             name = terms.of(follower.id).name
             self.announce(when, OutageNotice(kind, follower.id, name, since=watch.since, reason=reason))
 
-    def _turn_passed(
-        self, when: When, follower: Follower, terms: AllTerms, days: list[int], nodes: int
-    ) -> None:
+    def _turn_passed(self, when: When, follower: Follower, terms: AllTerms, seen: SeenCertificates) -> None:
         timesheet = uptime.Timesheet.decode(follower.timesheet)
         if timesheet.retired or timesheet.health == uptime.DOWN:  # it has left, or was banned, in this turn
             return
 
         watch = self.watched.setdefault(follower.id, Watch())
+        name = terms.of(follower.id).name
         if kind := watch.passed():
-            name = terms.of(follower.id).name
             if kind == NoticeKind.UP:
                 down_ms = max(timesheet.since - watch.since, 0)
                 self.announce(when, UpNotice(follower.id, name, down_since=watch.since, down_ms=down_ms))
             else:
                 self.announce(when, StableNotice(follower.id, name, up_since=timesheet.since))
 
-        if watch.certificate_is_due(days, nodes):
-            name = terms.of(follower.id).name
-            self.announce(when, CertificateNotice(follower.id, name, days_left=max(days)))
+        if when.rules < Rules.OWN_CERTIFICATES:
+            days = [expiry.hours // 24 for expiry in seen.expiries]
+            if watch.certificate_is_due_before_rules_15(days, seen.nodes):
+                self.announce(when, CertificateNotice(follower.id, name, days_left=max(days)))
+        elif expiry := watch.due_certificate(seen, when.at_ms):
+            hours_left = expiry.hours if expiry.precision == 1 else None
+            notice = CertificateNotice(follower.id, name, expiry.hours // 24, hours_left, expiry.position)
+            self.announce(when, notice)
         if watch.is_over:
             del self.watched[follower.id]
 
@@ -354,6 +354,7 @@ class Notices:
         """Announce an outage again, for a new recipient. The next turn repeats a certificate's notice."""
         if watch := self.watched.get(name):
             watch.certificate_notices = 0
+            watch.certificates = ()
             if watch.announced:
                 kind = NoticeKind(watch.announced)
                 label = "" if hides_name else terms.of(name).name

@@ -18,8 +18,9 @@ from super_node.ledger.measurement import counting, health
 from super_node.ledger.measurement.daily import DailyTotals
 from super_node.ledger.measurement.explainer import Explainer
 from super_node.ledger.measurement.intervals import OpenInterval, Verdict
-from super_node.ledger.measurement.observations import certificate_days
+from super_node.ledger.measurement.observations import expiries_in
 from super_node.ledger.measurement.uptime import DOWN, UP, Measured, Timesheet
+from super_node.ledger.notification.watch import SeenCertificates
 from super_node.ledger.outbox import ExplainedOutcome, PackedOutcome
 from super_node.ledger.points.scoring import Scorer
 from super_node.ledger.state import Context, Ledger
@@ -67,6 +68,7 @@ class TurnPipeline:
         self._terms_of = ledger.terms.in_force
         self._changed_terms = ledger.terms.at_open if context.rules >= Rules.LATE_WINDOWS else {}
         self._watched = ledger.notices.watched
+        self._interval_ms = interval.policy.interval_ms
 
     def complete(self, follower: Follower) -> None:
         """Complete one turn. A follower that left or was banned meanwhile has had its turn too."""
@@ -162,9 +164,9 @@ class TurnPipeline:
         """Add the notices that the turn causes, and keep the evidence of an outage."""
         ledger = self._ledger
         is_down = measured.health == DOWN
-        days = certificate_days(findings) if findings else []
-        if is_down or days or follower.id in self._watched:
-            nodes = len(findings) if findings else 0
-            ledger.notices.turn_measured(self._context, follower, ledger.terms, measured, days, nodes)
+        expiries = expiries_in(findings) if findings else []
+        if is_down or expiries or follower.id in self._watched:
+            seen = SeenCertificates(expiries, len(findings) if findings else 0, self._interval_ms)
+            ledger.notices.turn_measured(self._context, follower, ledger.terms, measured, seen)
         if is_down and findings and self._context.rules >= Rules.REQUESTS:
             ledger.trails[follower.id].keep_failure(ledger.timesheet_of(follower).since)

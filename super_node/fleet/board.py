@@ -76,6 +76,9 @@ class BoardScan:
             owner_names=self._owner_names,
             announcements=ledger.announcements.newest_first(),
             windows=tuple(ledger.terms.windows.values()),
+            unmeasured={
+                cause: tuple(affected.examples) for cause, affected in ledger.notices.unmeasured.items()
+            },
         )
         self._reset()
 

@@ -10,6 +10,7 @@ import re
 import uuid
 from collections.abc import Iterable, Iterator
 from datetime import UTC, datetime
+from heapq import nsmallest
 from typing import Any, NamedTuple
 from xml.etree.ElementTree import Element, SubElement, tostring
 from zoneinfo import ZoneInfo
@@ -22,6 +23,7 @@ from super_node.web.files import tagged
 from super_node.web.pages import Page
 
 ATOM = "application/atom+xml"
+MAX_OWN_WINDOWS = 100  # of all owners together
 _NOT_XML = re.compile("[\x00-\x08\x0b\x0c\x0e-\x1f\ud800-\udfff\ufffe\uffff]")
 
 
@@ -125,7 +127,35 @@ def _window_entry(window: Window, subject: str, changed_at: int, at_ms: int, zon
 
 
 def _service_windows(board: Board) -> list[tuple[Window, str]]:
-    """Return the operator's windows for one service that is not retired, each with the service's name."""
+    """Return the windows for one service that is not retired, each with the service's name."""
+    return _operators_windows(board) + _owners_windows(board)
+
+
+def _owners_windows(board: Board) -> list[tuple[Window, str]]:
+    """Return the next windows that owners have announced. The ledger forgets a canceled one."""
+    planned = []
+    for row in board.rows:
+        if row.own_away and row.health != RETIRED:
+            planned += [(away, row) for away in row.own_away if away.until > board.at]
+
+    windows = []
+    for away, row in nsmallest(MAX_OWN_WINDOWS, planned, key=lambda pair: pair[0].begins_at):
+        window = Window(
+            id=f"of {row.id}",
+            group="",
+            reason=away.reason,
+            begins_at=away.begins_at,
+            seconds=(away.until - away.begins_at) // 1000,
+            zone="",
+            next_week=0,
+            spans=((away.begins_at, away.until),),
+            follower=row.id,
+        )
+        windows.append((window, row.name))
+    return windows
+
+
+def _operators_windows(board: Board) -> list[tuple[Window, str]]:
     followers = {window.follower for window in board.windows if window.follower}
     if not followers:
         return []

@@ -32,6 +32,7 @@ from super_node.ledger.measurement.daily import DAYS, DailyTotals, first_day
 from super_node.ledger.measurement.interruptions import downtime_ms, interruptions_of, whole_outages
 from super_node.ledger.measurement.uptime import HEALTH_NAMES, percent
 from super_node.ledger.measurement.uptime_replies import ServiceHealth
+from super_node.ledger.money.corrections import outages_without, spans_of
 from super_node.ledger.views.board import RETIRED, Board, BoardRow
 from super_node.status import NodeStatus
 from super_node.web.badge import badge_key, draw_badge
@@ -162,10 +163,7 @@ class PublicStatus:
             "at": board.at,
             "measuring": is_measuring(status),
             "counts": {name: board.summary.counts[name] for name in HEALTH_NAMES},
-            "outages": [
-                {"name": row.name, "group": row.group, "from": row.since, "down_ms": row.lasted_ms(board.at)}
-                for row in down
-            ],
+            "outages": [_current_outage(row, board.at) for row in down],
             "announcements": board.announcements,
             "maintenance": planned_maintenance(board),
             "service_maintenance": service_maintenance(board),
@@ -233,24 +231,59 @@ def _days(rows: Sequence[BoardRow], begin: int, stored: Mapping[str, list[tuple[
 
 def _shown(row: BoardRow, board: Board, history: _History | None) -> dict[str, Any]:
     """Return a service. Its outages come from the ledger, which has applied the admins' corrections."""
-    kept, since = whole_outages(row.follower, row.timesheet), first_day(board.at)
-    outages = [(begin, end) for begin, end in reversed(kept) if end is None or end > since]
+    outages = _outages(row, board.at)
+    recent = [
+        outage for outage in outages if outage["until"] is None or outage["until"] > first_day(board.at)
+    ]
     uptime, measured_ms, days = (history.services.get(row.id) if history else None) or (None, None, None)
     own_windows = [window for window in board.windows if window.follower == row.id]
+    is_down = row.health == ServiceHealth.DOWN
     planned = next(iter(maintenance_of(row, own_windows, board.at)), None)
-    interruptions = interruptions_of(row.follower)
     return {
         "name": row.name,
         "group": row.group,
         "health": row.health,
-        "health_since": row.since,
+        "health_since": _current_outage(row, board.at)["from"] if is_down else row.since,
         "uptime_percent": uptime,
         "measured_ms": measured_ms,
         "days": days,
         "maintenance": planned and {"from": planned.begins_at, "until": planned.until},
         "badge": badge_key(row.id),
-        "outages": [
-            {"from": begin, "until": end, "down_ms": downtime_ms(begin, end or board.at, interruptions)}
-            for begin, end in outages[:OUTAGES]
-        ],
+        "outages": recent[:OUTAGES],
     }
+
+
+def _current_outage(row: BoardRow, at_ms: int) -> dict[str, Any]:
+    """Return the outage of a service that is down."""
+    outage = {"from": row.since, "down_ms": row.lasted_ms(at_ms), "excused_ms": 0}
+    for latest in _outages(row, at_ms)[:1]:
+        if latest["until"] is None:
+            outage = {key: latest[key] for key in outage}
+    return {"name": row.name, "group": row.group, **outage}
+
+
+def _outages(row: BoardRow, at_ms: int) -> list[dict[str, Any]]:
+    """Return a service's outages, newest first. An outage that outlasts an excuse keeps its beginning."""
+    excused: list[tuple[int, int]] = []
+    for record in row.corrections:
+        withdrawn = record.withdrawal.spans if record.withdrawal else ()
+        excused += spans_of(outages_without(record.outages, withdrawn))
+    excused.sort(key=lambda span: -span[1])
+
+    interruptions = interruptions_of(row.follower)
+    outages: list[dict[str, Any]] = []
+    for counted_from, until in whole_outages(row.follower, row.timesheet):
+        began_at = counted_from
+        for excused_from, excused_until in excused:
+            if excused_from < began_at <= excused_until:
+                began_at = excused_from
+        down_ms = downtime_ms(counted_from, until or at_ms, interruptions)
+        outage = {"from": began_at, "until": until, "down_ms": down_ms, "excused_ms": counted_from - began_at}
+
+        if outage["excused_ms"] and outages and outages[-1]["until"] == began_at:  # its middle is excused
+            earlier = outages.pop()
+            outage["from"] = earlier["from"]
+            outage["down_ms"] += earlier["down_ms"]
+            outage["excused_ms"] += earlier["excused_ms"]
+        outages.append(outage)
+    return outages[::-1]

@@ -108,9 +108,11 @@ def test_it_shows_names_groups_health_and_history_and_nothing_else(visited: Visi
         "maintenance": None,
         "badge": badge_key("db"),
         "days": [None] * 88 + [75, 100],
-        "outages": [{"from": since, "until": None, "down_ms": 2000}],
+        "outages": [{"from": since, "until": None, "down_ms": 2000, "excused_ms": 0}],
     }
-    assert shown["outages"] == [{"name": "Main database", "group": "south", "from": since, "down_ms": 2000}]
+    assert shown["outages"] == [
+        {"name": "Main database", "group": "south", "from": since, "down_ms": 2000, "excused_ms": 0}
+    ]
     assert shown["counts"] == {"up": 2, "down": 1, "maintenance": 1, "unknown": 1}
     assert shown["first_day"] == (shown["at"] // DAY_MS - 89) * DAY_MS
     assert shown.pop("announcements") == [] and shown["services"][4]["maintenance"]["until"] > shown["at"]
@@ -280,6 +282,9 @@ def test_the_feed_keeps_its_ids_and_has_no_private_text(visited: Visited) -> Non
             for each in feed.findall("{*}entry")
         }
 
+    assert [title for title, _, _ in entries().values()] == ["Planned maintenance: mail"]  # its owner's
+    book.ok("FOLLOWER BACK", "mail")
+    book.at_ms += 1000
     assert entries() == {}
     book.ok("FLEET POST", "a", "A <b> & \uffff", "<script>\ntwo")
     book.ok("FLEET ANNOUNCE", "private-id", "+1h", "1h", "private reason", "GROUP", "north")

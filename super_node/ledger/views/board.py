@@ -18,6 +18,7 @@ from super_node.ledger.measurement import counting
 from super_node.ledger.measurement.interruptions import downtime_ms, health_since, interruptions_of
 from super_node.ledger.measurement.response_times import recent_ms
 from super_node.ledger.measurement.uptime import HEALTH_NAMES, UP, Timesheet, Totals
+from super_node.ledger.money.corrections import Correction
 from super_node.ledger.money.periods import Period
 from super_node.ledger.money.plans import Plan
 from super_node.ledger.money.tally import period_times
@@ -45,6 +46,8 @@ class BoardRow(msgspec.Struct, frozen=True, gc=False):
     away: Sequence[Away]
     absent_turns: int = 0  # that it would have had since it left or was banned
     owned_since: int = 0
+    own_away: Sequence[Away] = ()  # the part of `away` that the service or its owner has announced
+    corrections: Sequence[Correction] = ()
 
     @property
     def timesheet(self) -> Timesheet:
@@ -114,6 +117,7 @@ class Board(msgspec.Struct, frozen=True, eq=False):
     owner_names: Mapping[str, str] = {}  # by id, of the owners in the rows that have a name
     announcements: Sequence[Announcement] = ()  # newest first
     windows: Sequence[Window] = ()
+    unmeasured: Mapping[str, Sequence[str]] = {}  # by cause, some of the services that cannot be measured
 
 
 def rows_of(
@@ -123,6 +127,7 @@ def rows_of(
     counts_time = bool(ledger.timeline.began)
     all_terms = ledger.terms
     trails = ledger.trails
+    corrections = ledger.corrections.by_follower
     windows_of_group = cache(lambda group: all_terms.away_of("", Terms("", group=group), 0, at_ms + 1))
     with_own_window = {window.follower for window in all_terms.windows.values()}
 
@@ -177,6 +182,8 @@ def rows_of(
             windows,
             absent_turns,
             terms.owned_since,
+            terms.away,
+            corrections.get(follower_id, ()),
         )
 
 

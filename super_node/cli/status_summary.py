@@ -90,6 +90,8 @@ def summary_line(cluster: ClusterReport, overview: FleetOverview, now_s: float) 
     sentences = [f"{verdict}: {counts}."]
     if is_fleet_down and not overview.outages:
         sentences.append("`fleet list --down` shows why.")
+    elif cluster.having(Code.UNMEASURED):
+        sentences.append("`fleet list` shows which services are not measured.")
     sentences += [_money(overview.work), _backup(cluster, now_s)]
     return " ".join(filter(None, sentences)), "bold yellow" if needs_attention else "bold green"
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import secrets
 from collections.abc import Sequence
+from contextlib import suppress
 from typing import NamedTuple
 from urllib.parse import urlsplit
 
@@ -108,7 +109,10 @@ def add_staff(cluster: Asker, user: str, role: str | None, email: str | None = N
     """Create a user with a role of STAFF_RULES. Without a role, an existing user keeps its permissions.
 
     email: None keeps the address. Return False if the change waits for a second user."""
-    existing = next((person for person in read_people(cluster).persons if person.user == user), None)
+    staff = read_people(cluster).persons
+    existing = next((person for person in staff if person.user == user), None)
+    if role and existing is None:
+        _require_distinct_name(cluster, user, staff)
     if not email:
         email = existing.email if existing else ""
 
@@ -118,6 +122,18 @@ def add_staff(cluster: Asker, user: str, role: str | None, email: str | None = N
     if not has_user(cluster, user):
         raise ClusterError(f"there is no user {user}: choose a role to create one")
     return logins.add(user, _current_role(cluster, user, existing), email)
+
+
+def _require_distinct_name(cluster: Asker, user: str, staff: Sequence[LoginRow]) -> None:
+    """Refuse a new name that a reader of the audit trail would take for another user's."""
+    names = [person.user for person in staff]
+    names += [proposal.user for proposal in read_proposals(cluster)]
+    with suppress(NoPermissionError):
+        names += cluster.ask("ACL", "USERS")
+
+    similar = [name for name in names if name.casefold() == user.casefold()]
+    if similar and user not in similar:
+        raise ClusterError(f"{user} differs from the user {similar[0]} only in case: choose another name")
 
 
 def change_role(cluster: Asker, user: str, role: str) -> bool:

@@ -63,6 +63,13 @@ _UNMEASURED = {
     ),
 }
 
+# The fixes that a service's page offers, where those above need the command line.
+FIXES_ON_A_PAGE = {
+    unmeasured.SECRETS: "Open each service, choose “Edit the service”, and enter the secrets again",
+    unmeasured.TOKENS: "Open each service, and give its owner a new token under “Push reports”. An access "
+    "file comes from `follower-access NAME`",
+}
+
 
 def explain_unmeasured(cause: str) -> tuple[str, str]:
     """Return why services cannot be measured, and the fix. A newer node may report an unknown cause."""
@@ -86,7 +93,7 @@ class UnmeasuredServices(msgspec.Struct, frozen=True):
         """Return how many services cannot be measured, and why. why: replaces the cause's explanation."""
         why = why or explain_unmeasured(self.cause)[0]
         measured = "fully measured" if self.is_partial else "measured"
-        return f"{self.services:,} of {counted(self.probed, 'service')} cannot be {measured}: {why}"
+        return f"{counted(self.services, 'service')} cannot be {measured}: {why}"
 
     def sentence(self) -> str:
         """Return the problem and its fix."""

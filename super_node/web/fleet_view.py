@@ -17,9 +17,10 @@ from super_node.commands import RefusedError
 from super_node.ledger.measurement.uptime import HEALTH_NAMES
 from super_node.ledger.measurement.uptime_replies import ServiceHealth
 from super_node.ledger.views.board import RETIRED, Board, BoardRow, Summary
+from super_node.operations.unmeasured import FIXES_ON_A_PAGE, parse_unmeasured
 from super_node.pay.plan import thresholds
 from super_node.status import NodeStatus
-from super_node.status.problems import Problem
+from super_node.status.problems import Code, Problem
 from super_node.web.boards import Boards
 from super_node.web.overview import headline_level, is_measuring
 from super_node.web.pages import Page, json_page, number
@@ -109,6 +110,14 @@ class FleetQuery(NamedTuple):
         return cls.of(valid)
 
 
+class Affected(NamedTuple):
+    """Some of the services that a problem affects, how many more there are, and the fix for a page."""
+
+    rows: list[BoardRow]
+    more: int
+    fix: str
+
+
 class FleetView:
     """Use it in the shared lane (web/lanes.py). steps: the thresholds of uptime in config.yaml, for a
     period without a plan."""
@@ -128,6 +137,20 @@ class FleetView:
         # For one board, so that many dashboards with the same query cost what one does.
         self._scope = lru_cache(_KEPT)(_scope_of)
         self._selection = lru_cache(_KEPT)(Selection)
+
+    def affected_by(self, problem: Problem) -> Affected:
+        """Name the services that cannot be measured. A problem names none, because monitoring reads it."""
+        if problem.code != Code.UNMEASURED:
+            return Affected([], 0, problem.fix)
+
+        rows = []
+        with suppress(RefusedError):
+            board = self._boards.recent()
+            examples = set(board.unmeasured.get(problem.subject, ()))
+            rows = [row for row in board.rows if row.id in examples]
+        counts = {each.cause: each.services for each in parse_unmeasured(self._status().unmeasured)}
+        more = max(0, counts.get(problem.subject, 0) - len(rows))
+        return Affected(rows, more, FIXES_ON_A_PAGE.get(problem.subject, problem.fix))
 
     def answer(self, given: dict[str, str], own: str, *, with_names: bool) -> Page:
         """Return the page for these parameters. own: the owner whose login asks, or "". with_names:

@@ -169,7 +169,7 @@ def test_services_that_cannot_be_measured_are_shown_with_the_fix() -> None:
     forbidden, unknown = to_tree(cluster)["unmeasured"]
     assert (forbidden["cause"], forbidden["services"], forbidden["probed"]) == ("forbidden", 1, 300)
     assert "later" in unknown["problem"] and cluster.sound
-    assert "1 of 300 services cannot be measured" in shown(cluster) and "checks.networks" in shown(cluster)
+    assert "1 service cannot be measured" in shown(cluster) and "checks.networks" in shown(cluster)
 
 
 @pytest.mark.parametrize("excused", [2, 3])

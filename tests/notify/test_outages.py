@@ -207,7 +207,7 @@ def test_the_first_start_reports_what_still_lasts(world: World) -> None:
     world.start()
     titles = run(world, "r", b="f")
     assert titles.pop("ann") == ["a1 is down: connection refused"] and [*titles] == ["ops"]
-    assert "1 of 3 services cannot be measured" in titles["ops"][0]
+    assert "1 service cannot be measured" in titles["ops"][0]
     world.restart()
     assert run(world, "r", b="f") == {}
 
@@ -290,7 +290,7 @@ def test_a_certificate_is_announced_before_it_costs_points(world: World) -> None
 def test_the_operator_is_notified_of_a_forbidden_address_and_of_the_end(world: World) -> None:
     world.start()
     ((address, (title,)),) = run(world, "fffff").items()
-    assert address == "ops" and "1 of 3 services cannot be measured" in title
+    assert address == "ops" and "1 service cannot be measured" in title
     assert "a1" in world.bodies["ops"] and "checks.networks" in world.bodies["ops"]
     assert "measured again" in run(world, "+++")["ops"][0] and "/f/" not in world.bodies["ops"]
 

@@ -105,7 +105,7 @@ def _show(planned: PeriodPlan, *, as_json: bool) -> None:
             printable(f"from {change.period} on; set by {user_label(change.user)} on {utc_minute(change.at)}")
         )
     if planned.approval:
-        print(_APPROVAL)
+        print(f"{_APPROVAL} That is today's setting, which applies to all periods.")
     if planned.next_period:
         print(f"another plan begins with {planned.next_period}")
 

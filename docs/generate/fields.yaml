@@ -70,6 +70,7 @@ shared:
       clocks_ahead_s: (object) The clocks of this node and of the peers that answer its pings, by id
       clocks_ahead_s.ID: (integer) How many seconds the clock is ahead of log time; negative if it is behind
       excused_intervals: (integer) How many consecutive intervals too many followers have missed; normally 0
+      restored_at_ms: (integer) When this cluster was restored, in epoch milliseconds, or 0
       pending_requests: (integer) Client commands in flight
       keys: (integer) The number of keys in the key-value store
       keys_with_expiry: (integer) The number of keys that have an expiry
@@ -1875,6 +1876,7 @@ commands:
       database_state:
       unmeasured:
       checks_networks: (string) This node's `checks.networks`, separated by spaces
+      restored_at_ms:
       excused_intervals:
       log_time_ms:
       log_time_held: (integer) 1 if log time continues from the last entry, because no majority of the clocks agrees with this node's clock, otherwise 0

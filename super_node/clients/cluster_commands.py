@@ -320,6 +320,7 @@ def _raft_info(connection: Connection, _arguments: Arguments) -> Reply:
         "certificate_expires": status.figures.certificate_expires,
         "users_digest": status.figures.users_digest,
         "backup_at": status.figures.backup_at,
+        "restored_at_ms": status.restored_at_ms,
         # json.dumps escapes line breaks, so the value stays on one line.
         "problems": json.dumps(msgspec.to_builtins(connection.server.meter.problems)),
         "uptime_s": status.uptime_s(time.monotonic()),

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from datetime import date, datetime, tzinfo
+from datetime import date, tzinfo
 from decimal import Decimal
 from typing import NamedTuple
 
@@ -14,7 +14,7 @@ from super_node.ledger.money.book_replies import ListedPayment, ListedTransactio
 from super_node.ledger.money.journal import JournalEntry, as_decimal, exact
 from super_node.ledger.money.journal_kinds import BookAccount
 from super_node.ledger_client import LedgerClient
-from super_node.operations.books import zone_of_books
+from super_node.operations.books import day_of, zone_of_books
 from super_node.operations.payouts.money_list import as_csv_text
 from super_node.runtime.asking import Asker
 
@@ -51,7 +51,7 @@ class BookYear(NamedTuple):
 
     def day(self, at_ms: int) -> date:
         """Return the date of a moment."""
-        return datetime.fromtimestamp(at_ms // 1000, self.zone).date()
+        return day_of(at_ms, self.zone)
 
     def has(self, at_ms: int) -> bool:
         """Whether a moment is in the year."""

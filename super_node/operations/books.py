@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import hashlib
 from collections.abc import Collection, Iterator
+from contextlib import suppress
 from datetime import date, datetime, time, tzinfo
 from typing import NamedTuple
 
@@ -13,7 +14,7 @@ from super_node.commands import RefusedError
 from super_node.ledger.enrollment.owner_fields import OwnerField
 from super_node.ledger.enrollment.owner_replies import ListedOwner
 from super_node.ledger.money import journal
-from super_node.ledger.money.book_replies import ListedPayment, ListedTransaction
+from super_node.ledger.money.book_replies import BookedPayout, ListedPayment, ListedTransaction
 from super_node.ledger.money.books import Balance
 from super_node.ledger.money.journal import JournalEntry, as_decimal
 from super_node.ledger.money.journal_kinds import JournalAction
@@ -25,9 +26,9 @@ from super_node.operations.fleet.roster import NotFoundError, Roster, folded
 from super_node.operations.payouts.file_contents import by_file
 from super_node.pay.currency_units import display
 from super_node.pay.plan import Plan, currency_of, typed_amount
-from super_node.runtime.asking import Asker, ClusterError, NoPermissionError
+from super_node.runtime.asking import Asker, ClusterError, NoPermissionError, parse_info
 from super_node.runtime.progress import Progress, begin_step, quiet
-from super_node.runtime.wording import moment_label
+from super_node.runtime.wording import moment_label, worded
 from super_node.runtime.zones import zone_named
 from super_node.settings import PayoutSettings
 
@@ -240,6 +241,44 @@ def noon_of(day: date, zone: tzinfo) -> int:
     return 1000 * int(datetime.combine(day, time(hour=12), zone).timestamp())
 
 
+def day_of(at_ms: int, zone: tzinfo) -> date:
+    """Return the day on which a moment of the books counts."""
+    return datetime.fromtimestamp(at_ms // 1000, zone).date()
+
+
+def noon_of_sending(cluster: Asker, payout: str, day: date) -> int:
+    """Return the moment for a payout's money that was sent on this day. Refuse a day that is too early."""
+    zone = zone_of_books(cluster)
+    if booked := LedgerClient(cluster).money.payout(payout):
+        earliest = day_of(_earliest_sending(cluster, booked), zone)
+        if day < earliest:
+            named = worded(earliest.isoformat(), page=f"{earliest:%-d %b %Y}")
+            raise ClusterError(
+                f"the date is before the payout was made: give the day on which the money was sent, {named} "
+                "or later"
+            )
+    return noon_of(day, zone)
+
+
+def _earliest_sending(cluster: Asker, booked: BookedPayout) -> int:
+    """Return when a payout was made, or else an undone payout of the same period.
+
+    The time of an imported payout is unknown. So is the time of a payout that a restore may have lost."""
+    opened = booked.opened
+    credited_at = opened.date + 1
+    restored_at = 0
+    with suppress(NoPermissionError):
+        restored_at = int(parse_info(cluster.ask("RAFT", "INFO")).get("restored_at_ms", 0))
+    if booked.is_imported or credited_at <= restored_at <= opened.at:
+        return credited_at
+
+    moments = [opened.at]
+    payouts = LedgerClient(cluster).reward.all_payouts()
+    if period := next((payout.period for payout in payouts if payout.name == opened.payout), ""):
+        moments += [payout.begun_at or 0 for payout in payouts if payout.period == period]
+    return max(credited_at, min(moments))
+
+
 def _of_all_time(cluster: Asker, owner: str | None) -> Iterator[_BalanceSpan]:
     for listed in LedgerClient(cluster).money.all_balances(owner=owner):
         balance = Balance(
@@ -405,7 +444,8 @@ def settle(
     money = LedgerClient(cluster).money
     payment_id = payment_id.strip()
     if is_paid and paid_on:
-        money.sent(payment_id, noon_of(paid_on, zone_of_books(cluster)), reason)
+        known = money.find([payment_id])  # the ledger refuses an unknown id
+        money.sent(payment_id, noon_of_sending(cluster, known[0].payout, paid_on) if known else 0, reason)
     elif is_paid:
         money.confirm(payment_id, reason)
     else:

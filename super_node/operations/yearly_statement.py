@@ -16,7 +16,7 @@ from super_node.ledger.money.journal_kinds import JournalAction, JournalEntryKin
 from super_node.ledger.money.pay_history import Fate, PayHistory, fate_of
 from super_node.ledger_client import LedgerClient
 from super_node.operations.books import year_start
-from super_node.pay.history_texts import entry_title
+from super_node.pay.history_texts import entry_title, paid_for
 from super_node.runtime.asking import Asker
 from super_node.runtime.titles import payout_title, short_account
 
@@ -74,8 +74,7 @@ def read_year(cluster: Asker, owner: str, year: int, zone: tzinfo) -> list[Yearl
         if transaction.date < begin:
             statement.opening += change.credited - change.paid
         elif transaction.date < end and (change.credited or change.paid):
-            is_repaid = fate_of(history.after_return(entry.payment)) == Fate.PAID
-            text = _text(transaction, entry, is_repaid=is_repaid)
+            text = _text(transaction, entry, history)
             line = YearlyLine(transaction.date, text, change.credited, change.paid)
             statement.lines.append(line)
             statement.credited += change.credited
@@ -118,10 +117,12 @@ def _cancel_out(entries: Sequence[_Posted]) -> bool:
     return not change.credited
 
 
-def _text(transaction: ListedTransaction, entry: JournalEntry, *, is_repaid: bool) -> str:
+def _text(transaction: ListedTransaction, entry: JournalEntry, history: PayHistory) -> str:
     """Describe an entry that changes what the owner was credited or paid."""
     payout = payout_title(transaction.payout)
     reason = transaction.reason
+    subject = paid_for(history, entry.payment) or payout
+    is_repaid = fate_of(history.after_return(entry.payment)) == Fate.PAID
     since = ", and paid again since" if is_repaid else ""
     texts = {
         JournalEntryKind.EARNED: f"Earned for {payout}",
@@ -129,9 +130,9 @@ def _text(transaction: ListedTransaction, entry: JournalEntry, *, is_repaid: boo
         JournalEntryKind.CARRIED: entry_title(transaction, entry),
         JournalEntryKind.ADJUSTMENT: entry_title(transaction, entry),
         JournalEntryKind.MOVED: entry_title(transaction, entry),
-        JournalEntryKind.PAID: f"Paid to {short_account(entry.account)} for {payout}",
+        JournalEntryKind.PAID: f"Paid to {short_account(entry.account)} for {subject}",
         JournalEntryKind.RETURNED: f"Returned from payout {payout}{since}: {reason}",
-        JournalEntryKind.OVERPAID: f"Paid once more to {short_account(entry.account)} for {payout}",
+        JournalEntryKind.OVERPAID: f"Paid once more to {short_account(entry.account)} for {subject}",
         JournalEntryKind.REFUNDED: f"Overpayment of payout {payout} returned: {reason}",
         JournalEntryKind.REOPENED: f"Marked as paid by mistake, payout {payout}: {reason}",
         JournalEntryKind.REDATED: f"Payment of payout {payout}, {reason}",

@@ -7,7 +7,7 @@ from typing import assert_never
 
 from super_node.ledger.money.journal import UNDO_OF, JournalEntry, exact
 from super_node.ledger.money.journal_kinds import BookAccount, JournalEntryKind
-from super_node.ledger.money.pay_history import Charge, Fate, Outcome, Posted
+from super_node.ledger.money.pay_history import Charge, Credit, Fate, Outcome, PayHistory, Posted
 from super_node.pay.currency_units import display
 from super_node.raft.formatting import capitalized
 from super_node.runtime.titles import payout_title
@@ -32,6 +32,25 @@ def entry_title(transaction: Posted, entry: JournalEntry) -> str:
     if transaction.payout:
         return f"Balance taken over with payout {payout_title(transaction.payout)}"
     return f"Corrected: {transaction.reason}"
+
+
+def paid_for(history: PayHistory, payment_id: str) -> str:
+    """Name what a payment pays, as in "December 2026 and a bonus"; "" if it pays nothing that was owed."""
+    names = list(dict.fromkeys(map(_credit_name, history.contents(payment_id))))
+    if len(names) < 2:
+        return "".join(names)
+    return f"{', '.join(names[:-1])} and {names[-1]}"
+
+
+def _credit_name(credit: Credit) -> str:
+    match credit.entry.kind:
+        case JournalEntryKind.EARNED:
+            return payout_title(credit.transaction.payout)
+        case JournalEntryKind.BACK_PAY:
+            return "back pay"
+        case JournalEntryKind.ADJUSTMENT if not credit.transaction.key.startswith(UNDO_OF):
+            return "a bonus"
+    return "an earlier balance"
 
 
 def told(outcomes: Sequence[Outcome], day: DayFormat, *, of_return: bool = False) -> str:

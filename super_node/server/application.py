@@ -316,6 +316,7 @@ class ServerApplication(Application):
             "database_state": self.server_meter.database_state,
             "unmeasured": ledger.notices.lasting_unmeasured(),
             "excused_intervals": ledger.notices.excused,
+            "restored_at_ms": ledger.lineage.restored_at,
         }
 
     def extend_status(self, status: raft_status.NodeStatus) -> NodeStatus:

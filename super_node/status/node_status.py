@@ -25,6 +25,7 @@ class NodeStatus(raft.NodeStatus, frozen=True, kw_only=True):
     database_state: str = "ok"  # the state of this node's writes to MongoDB
     unmeasured: str = ""  # why the services cannot be measured
     excused_intervals: int = 0  # the consecutive intervals in which too many services did not respond
+    restored_at_ms: int = 0  # when this cluster was restored, or 0
     keys: int = 0
     keys_with_expiry: int = 0
     expired_keys: int = 0

@@ -180,8 +180,14 @@ class LocalCluster(ClusterClient):
 
     def _answer(self, *words: str) -> Any:
         if words == ("RAFT", "INFO"):  # a node answers this, and not its machine
-            unmeasured = self.machine.ledger.notices.lasting_unmeasured()
-            return f"unmeasured:{unmeasured}\r\nrules:{self.machine.rules:d}\r\nchecks_networks:{NETWORKS}"
+            ledger = self.machine.ledger
+            info = {
+                "unmeasured": ledger.notices.lasting_unmeasured(),
+                "rules": int(self.machine.rules),
+                "checks_networks": NETWORKS,
+                "restored_at_ms": ledger.lineage.restored_at,
+            }
+            return "\r\n".join(f"{key}:{value}" for key, value in info.items())
         if words[:2] == ("MONEY", "BANK") and self.machine.rules < Rules.BANK_BOOKINGS:
             return self._record_as_0_10(msgspec.json.decode(words[2], type=list[BankLine]))
         self.before(words)

@@ -261,6 +261,7 @@ class _Node:
             newest_rules=machine.newest_rules,
             database_state="disabled",
             unmeasured=machine.ledger.notices.lasting_unmeasured(),
+            restored_at_ms=machine.ledger.lineage.restored_at,
             log_time_ms=machine.at_ms,
             figures=Figures(disk_free_bytes=2**40),
         )

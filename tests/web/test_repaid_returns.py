@@ -17,12 +17,13 @@ from super_node.operations.payouts import exports
 from super_node.operations.payouts.owed_payout import pay_owed
 from super_node.operations.payouts.payment_files import FileRequest
 from super_node.operations.reconcile import reconcile
+from super_node.operations.yearly_statement import read_year
 from super_node.runtime.titles import period_title
 from super_node.settings import PayoutSettings
 from super_node.web import owner_page
 from tests.operations.test_books_model import SETTINGS
 from tests.pay import test_bank_replies as bank
-from tests.support.local_cluster import SLOW_POLICY, LocalCluster
+from tests.support.local_cluster import IBAN, SLOW_POLICY, LocalCluster
 from tests.support.local_network import LocalNetwork
 
 
@@ -186,6 +187,62 @@ def test_the_day_of_a_payment_is_shown(local: LocalNetwork, fleet: LocalCluster)
 
     assert f"Paid {sent:%-d %b %Y}" in payout.text
     assert f"paid on {sent:%-d %b %Y}" in treasurer.get("/payouts/entries?owner=bob").text
+    assert f"Since {sent:%-d %b %Y} Paid" in treasurer.get(f"/payouts/payment?id={payment.id}").text
+
+
+def test_the_form_names_the_earliest_day(local: LocalNetwork, fleet: LocalCluster) -> None:
+    period = fleet.close_period()
+    fleet.now_ms += 5 * DAY_MS
+    fleet.pay(period)
+    refused = local.visitor("treasurer").send(f"/payouts/paid?name={period}", "Mark", paid_on="2024-01-03")
+    assert refused.invalid == ["paid_on"] and "6 Jan 2024 or later" in refused.text
+
+
+def test_the_balance_runs_through_a_return_and_its_repayment(
+    local: LocalNetwork, fleet: LocalCluster
+) -> None:
+    take(fleet, "period paid return-first owed paid")
+    text = local.visitor("treasurer").get("/payouts/entries?owner=bob").text
+    assert (
+        re.findall(r"([-+]200.00) EUR (\S+) EUR", text)[::-1]
+        == [("+200.00", "200.00"), ("-200.00", "0.00")] * 2
+    )
+    assert len(re.findall(r"Payment paid on [\w ]+: 200.00 EUR", text)) == 2
+
+    printed = fleet.command("money", "entries", "bob").out
+    assert re.findall(r"200.00\sEUR +\w+ +\w+ +(\S+)", printed) == ["200.00", "0.00", "0.00"] * 2
+
+
+def test_a_repaid_amount_keeps_the_name_of_its_period(local: LocalNetwork, fleet: LocalCluster) -> None:
+    take(fleet, "period paid return-first")
+    fleet.ok("OWNER", "SET", "bob", "ACCOUNT", "BE68539007547034")
+    treasurer = local.visitor("treasurer")
+    payout = treasurer.send("/payouts/owed", "Make the payout", understood="y")
+    assert "December 2023 (extra payout)" in payout.text
+    for key, value in (("payer_name", "Fleet"), ("payer_iban", IBAN)):
+        assert local.run("settings", "set", f"payouts.{key}", value).code == 0
+    file = treasurer.send("/payouts/file?name=owed-2023-12&format=sepa", "Download", understood="y")
+    assert b"<Ustrd>Payout owed-2023-12</Ustrd>" in file.body, file.text
+
+
+@pytest.mark.parametrize(
+    ("steps", "subject"), [("owed paid", "December 2023"), ("period paid", "December 2023 and January 2024")]
+)
+def test_the_yearly_statement_names_what_a_payment_pays(
+    fleet: LocalCluster, steps: str, subject: str
+) -> None:
+    take(fleet, f"period paid return-first {steps}")
+    (year,) = read_year(fleet, "bob", 2024, UTC)
+    assert year.lines[-1].text == f"Paid to GB82…5432 for {subject}"
+
+
+def test_an_extra_payout_for_no_period_is_named_after_its_day(
+    local: LocalNetwork, fleet: LocalCluster
+) -> None:
+    take(fleet, "period paid")
+    fleet.ok("MONEY", "ADJUST", "bob", "5.00", "EUR", "thanks", "bonus")
+    payout = local.visitor("treasurer").send("/payouts/owed", "Make the payout", understood="y")
+    assert payout.url.endswith("name=owed-2024-01-01")
 
 
 def test_a_payout_with_nothing_to_send_is_listed_in_its_order(

@@ -15,6 +15,7 @@ from super_node.ledger.money.book_replies import ListedPayment
 from super_node.ledger.money.journal import as_decimal, decimals_of, exact
 from super_node.ledger.money.payment_states import PaymentState
 from super_node.operations import book_tables, books
+from super_node.operations.balance_lines import balance_lines
 from super_node.operations.pay_histories import PayHistories
 from super_node.operations.payouts.money_list import as_csv_text
 from super_node.pay.currency_units import display
@@ -77,6 +78,7 @@ def payments(cluster: Asker, _settings: Settings, options: argparse.Namespace) -
         print_json({"payments": [*map(payment_as_json, found)]})
         return
     histories = PayHistories(cluster)
+    zone = books.zone_of_books(cluster)
     head = ("payment", "payout", "owner", "account", "amount", "state", "since", "file", "reason")
     rows = [
         (
@@ -86,7 +88,7 @@ def payments(cluster: Asker, _settings: Settings, options: argparse.Namespace) -
             it.account,
             display(it.amount, it.currency),
             _state(it, histories),
-            utc_minute(it.at),
+            str(books.day_of(it.at, zone)),
             it.file or "",
             it.reason,
         )
@@ -107,11 +109,12 @@ def entries(cluster: Asker, _settings: Settings, options: argparse.Namespace) ->
     """Print the entries that move money, oldest first."""
     with step_bar() as progress:
         journal = books.read_entries(cluster, options.owner, progress)
+    lines = balance_lines(journal)
     if options.year or options.csv or options.xlsx:
         year = book_tables.read_year(cluster, options.year)
         if _export(book_tables.entries_table(journal, year), options):
             return
-        journal = [(transaction, entry) for transaction, entry in journal if year.has(transaction.date)]
+        lines = [line for line in lines if year.has(line.transaction.date)]
 
     if options.json:
         shown = [
@@ -130,12 +133,12 @@ def entries(cluster: Asker, _settings: Settings, options: argparse.Namespace) ->
                 "amount": entry.amount,
                 "payment": entry.payment,
             }
-            for transaction, entry in journal
+            for transaction, entry, _, _ in lines
         ]
         print_json({"entries": shown})
         return
 
-    head = ("time", "owner", "entry", "amount", "from", "to", "payout", "user", "reason")
+    head = ("time", "owner", "entry", "amount", "from", "to", "owed", "payout", "user", "reason")
     rows = [
         (
             utc_minute(transaction.at),
@@ -144,10 +147,11 @@ def entries(cluster: Asker, _settings: Settings, options: argparse.Namespace) ->
             display(entry.amount, transaction.currency),
             entry.debit,
             entry.credit,
+            display(owed),
             transaction.payout,
             transaction.user,
             transaction.reason,
         )
-        for transaction, entry in journal
+        for transaction, entry, _, owed in lines
     ]
-    print_table(head, rows, right={"amount"}, title="entries" if rows else "no entries")
+    print_table(head, rows, right={"amount", "owed"}, title="entries" if rows else "no entries")

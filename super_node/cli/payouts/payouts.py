@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import argparse
 from collections.abc import Sequence
+from datetime import UTC, tzinfo
 from pathlib import Path
 from typing import Any
 
@@ -24,6 +25,7 @@ from super_node.ledger.money.period_replies import ListedPeriod
 from super_node.ledger.money.periods import PeriodState
 from super_node.ledger.points.payout_replies import PayoutDescription, PayoutStatus, WaitingClaim
 from super_node.ledger_client import LedgerClient
+from super_node.operations.books import day_of, zone_of_books
 from super_node.operations.payouts.lookups import totals_of
 from super_node.operations.payouts.payout_overview import open_steps, read_overview
 from super_node.operations.payouts.review import PayoutStep
@@ -68,6 +70,7 @@ def run(options: argparse.Namespace) -> int:
                 paid_at = LedgerClient(cluster).reward.settle(follower, claim_id)
             payouts, unpaid, waiting, left_due, owed = read_overview(cluster, progress)
             steps = {} if options.json else open_steps(cluster, payouts)
+            zone = UTC if options.json else zone_of_books(cluster)
     except ClusterError as error:
         return failed("payouts", with_advice(error))
     if options.json:
@@ -85,14 +88,16 @@ def run(options: argparse.Namespace) -> int:
         follower, claim_id = options.paid
         print(f"claim '{claim_id}' of {follower}: marked as paid on {utc_minute(paid_at)}")
     command = command_line(options.config, "payout", "NAME")
-    _print_payouts(payouts, steps, command)
+    _print_payouts(payouts, steps, zone, command)
     _print_periods(payouts, unpaid, command)
     _print_open_money(left_due, owed, options.config)
     _print_waiting(waiting, options.config)
     return 0
 
 
-def _print_payouts(payouts: Sequence[PayoutDescription], steps: dict[str, PayoutStep], command: str) -> None:
+def _print_payouts(
+    payouts: Sequence[PayoutDescription], steps: dict[str, PayoutStep], zone: tzinfo, command: str
+) -> None:
     rows = [
         (
             each.name,
@@ -100,7 +105,7 @@ def _print_payouts(payouts: Sequence[PayoutDescription], steps: dict[str, Payout
             each.followers or 0,
             each.points or 0,
             each.least,
-            _state(each, steps.get(each.name)),
+            _state(each, steps.get(each.name), zone),
         )
         for each in payouts
     ]
@@ -122,11 +127,13 @@ def _print_payouts(payouts: Sequence[PayoutDescription], steps: dict[str, Payout
             print(next_step)
 
 
-def _state(payout: PayoutDescription, step: PayoutStep | None) -> str:
+def _state(payout: PayoutDescription, step: PayoutStep | None, zone: tzinfo) -> str:
     if step == PayoutStep.APPROVE:
         return "to approve"
     if step == PayoutStep.NOTHING:
         return "returned"
+    if payout.paid_at and payout.pays_money:  # the payer may have given only a day
+        return f"{payout.state} {day_of(payout.paid_at, zone)}"
     since = payout.undone_at or payout.paid_at
     return f"{payout.state} {utc_minute(since)}" if since else payout.state
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import hashlib
 from collections.abc import Sequence
+from datetime import datetime
 from enum import StrEnum
 from typing import NamedTuple
 
@@ -11,12 +12,15 @@ import msgspec
 
 from super_node.ledger.money.book_replies import BookedPayout
 from super_node.ledger.money.journal import as_decimal, decimals_of, exact, is_zero
+from super_node.ledger.money.journal_kinds import JournalEntryKind
 from super_node.ledger.money.payments import Payment
 from super_node.ledger.money.period_replies import ListedPeriod
 from super_node.ledger.money.periods import PeriodState
 from super_node.ledger.points.payout_replies import PayoutDescription, PayoutStatus
 from super_node.ledger_client import LedgerClient
+from super_node.operations.books import zone_of_books
 from super_node.operations.forecast import Forecast, Scenario
+from super_node.operations.pay_histories import PayHistories
 from super_node.operations.payouts import runs
 from super_node.operations.payouts.concern import Concern, ConcernCode, warning
 from super_node.operations.payouts.lookups import frozen_plan, totals_of
@@ -24,6 +28,7 @@ from super_node.operations.payouts.owed_payout import pay_owed
 from super_node.operations.payouts.period_payout import PeriodPayout, noted_by, pay_period
 from super_node.operations.payouts.settlement import Settlement
 from super_node.operations.work import payout_step
+from super_node.pay.compute import PayoutResult
 from super_node.runtime.asking import Asker, ClusterError
 from super_node.runtime.progress import Progress, quiet
 from super_node.runtime.wording import period_label
@@ -40,10 +45,25 @@ def unused_name(cluster: Asker, wanted: str) -> str:
     return name
 
 
-def owed_name(cluster: Asker) -> str:
-    """Return a name for a new payout of what is owed."""
-    periods = LedgerClient(cluster).period.all_periods()
-    return unused_name(cluster, f"owed-{periods[0].name}" if periods else "owed")
+def owed_name(cluster: Asker, result: PayoutResult) -> str:
+    """Return a name for a new payout of what is owed. The recipients read it on their bank statements.
+
+    It has the period whose pay it makes up for. Without such a period, or with several, it has its day."""
+    period_of = {payout.name: payout.period for payout in LedgerClient(cluster).reward.all_payouts()}
+    periods = {row.period for row in result.back_pay}
+    histories = PayHistories(cluster)
+    for payment in result.payments:
+        for credit in histories.of(payment.owner).credits:
+            is_pay = credit.entry.kind == JournalEntryKind.EARNED
+            is_owed = any(part.charge is None for part in credit.parts)
+            if is_pay and is_owed and credit.transaction.currency == result.totals.currency:
+                periods.add(period_of.get(credit.transaction.payout, ""))
+        if len(periods) > 1:
+            break
+
+    period = periods.pop() if len(periods) == 1 else ""
+    today = datetime.now(zone_of_books(cluster)).date()
+    return unused_name(cluster, f"owed-{period or today}")
 
 
 def preview_period(

@@ -15,7 +15,7 @@ from super_node.ledger.money.payment_states import PaymentState
 from super_node.ledger.points.payout_replies import ClaimBatch, ClaimedPoints, PayoutDescription, PayoutStatus
 from super_node.ledger_client import LedgerClient
 from super_node.ledger_client.reward import all_batches
-from super_node.operations.books import noon_of, zone_of_books
+from super_node.operations.books import noon_of_sending
 from super_node.operations.payouts.lookups import totals_of
 from super_node.operations.payouts.periods import period_name
 from super_node.pay.compute import PayoutResult
@@ -158,7 +158,7 @@ def settle_payments(
     """Mark a payout of money as paid, by default today, and return it."""
     client = LedgerClient(cluster)
     if paid_on:
-        client.reward.sent(name, noon_of(paid_on, zone_of_books(cluster)))
+        client.reward.sent(name, noon_of_sending(cluster, name, paid_on))
     else:
         client.reward.paid(name)
     client.money.finish_booking(progress)

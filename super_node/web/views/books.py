@@ -23,6 +23,7 @@ from super_node.ledger.money.journal_kinds import JournalAction, JournalEntryKin
 from super_node.ledger.money.payment_states import PaymentState
 from super_node.ledger_client import LedgerClient
 from super_node.operations import books
+from super_node.operations.balance_lines import balance_lines
 from super_node.operations.payouts import downloads
 from super_node.operations.reconcile import PaymentChange, Reconciliation, reconcile
 from super_node.operations.undo_entries import can_be_undone, entry_with_serial, undo_entry, undo_warnings
@@ -82,9 +83,9 @@ def entries() -> Response:
         abort(404, "there is no such owner")
 
     journal = client.money.all_entries(owner)
-    rows = [(transaction, entry) for transaction, entry in journal if entry.debit != entry.credit]
-    keys = {transaction.key for transaction, _ in rows}
-    by_hand = [transaction.serial for transaction, _ in rows if can_be_undone(transaction)]
+    rows = balance_lines(journal)
+    keys = {row.transaction.key for row in rows}
+    by_hand = [row.transaction.serial for row in rows if can_be_undone(row.transaction)]
     return show(
         "money/entries.html",
         undoable={serial for serial in by_hand if undo_key(serial) not in keys},

@@ -202,7 +202,8 @@ def owed() -> Response:
     """Parameters: `currency`, `owner`, `back_pay`, and the `name` of an interrupted payout."""
     cluster = visit.cluster
     form = MakeForm()
-    name = form.seen.data or request.args.get("name") or reviews.owed_name(cluster)
+    chosen_name = form.seen.data or request.args.get("name")
+    name = chosen_name or reviews.unused_name(cluster, "owed")
     description = LedgerClient(cluster).reward.find_payout(name)
     if description and description.state != PayoutStatus.INTERRUPTED:
         return _existing(description)
@@ -224,6 +225,9 @@ def owed() -> Response:
         preview = pay(dry_run=True)
     except ConfigError as error:
         raise ClusterError(str(error)) from error
+    if not chosen_name:
+        name = reviews.owed_name(cluster, preview.result)
+        preview = preview._replace(name=name)
 
     if form.accepts(preview):
         with money_refusals(form):

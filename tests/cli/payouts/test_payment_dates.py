@@ -39,12 +39,17 @@ def moment(text: str) -> int:
 @pytest.fixture
 def office(tmp_path: Path) -> Office:
     """Has made the payout `first` of a period that ended with 28 December. It is now 5 January, 08:00."""
+    office, period = office_after_a_period(tmp_path)
+    office.pay("first", "--period", period)
+    office.cluster.now_ms = moment("2031-01-05T08:00")
+    return office
+
+
+def office_after_a_period(folder: Path) -> tuple[Office, str]:
     cluster = LocalCluster(interval_ms=TURN_MS, ban_threshold=1000)
     cluster.now_ms = moment("2030-12-27")
-    office = Office(tmp_path, cluster)
-    office.pay("first", "--period", office.day())
-    cluster.now_ms = moment("2031-01-05T08:00")
-    return office
+    office = Office(folder, cluster)
+    return office, office.day()
 
 
 @pytest.fixture(params=["payout", "payment"])
@@ -97,6 +102,46 @@ def test_an_impossible_date_is_refused(
 def test_the_first_and_the_last_day(office: Office, confirm: tuple[str, ...], day: str, at: str) -> None:
     assert office.run(*confirm, "--on", day).code == 0
     assert payments(office, "first", "at")["bob"].startswith(at)
+
+
+@pytest.fixture
+def late(tmp_path: Path) -> Office:
+    """Has made the payout `late` only on 5 January."""
+    office, period = office_after_a_period(tmp_path)
+    office.cluster.now_ms = moment("2031-01-05T08:00")
+    office.pay("late", "--period", period)
+    return office
+
+
+@pytest.mark.parametrize("day", ["2031-01-04", "2030-12-01"])
+def test_a_day_before_the_payout_was_made_is_refused_with_the_earliest_day(late: Office, day: str) -> None:
+    for command in (("payout", "late", "--paid"), ("money", "confirm", payments(late, "late", "id")["bob"])):
+        refused = late.run(*command, "--on", day)
+        assert refused.code == 1 and "2031-01-05 or later" in refused.err
+    assert payments(late, "late") == {"ann": "due", "bob": "due"}
+    assert late.run("payout", "late", "--paid", "--on", "2031-01-05").code == 0
+
+
+def test_a_payout_that_replaces_an_undone_payout_takes_the_day_of_that_payout(office: Office) -> None:
+    period = LedgerClient(office.cluster).reward.payouts("first")[0].period
+    office.run("payout", "first", "--undo")
+    office.pay("second", "--period", period)
+    assert office.run("payout", "second", "--paid", *ON).code == 0
+
+
+def test_a_payout_after_a_restore_may_stand_for_a_lost_payout(tmp_path: Path) -> None:
+    office, period = office_after_a_period(tmp_path)
+    office.cluster.now_ms = moment("2031-01-05T08:00")
+    office.ledger.lineage = office.ledger.lineage.taken_over(office.cluster.now_ms)
+    office.pay("again", "--period", period)
+    assert office.run("payout", "again", "--paid", *ON).code == 0
+
+
+def test_the_lists_invent_no_time_of_day(office: Office) -> None:
+    office.run("payout", "first", "--paid", *ON)
+    for command in (("money", "payments"), ("payouts",)):
+        printed = office.run(*command).out
+        assert "2030-12-30" in printed and "12:00" not in printed
 
 
 def test_another_date_requires_reopening(office: Office, confirm: tuple[str, ...]) -> None:

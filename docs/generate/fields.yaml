@@ -329,6 +329,7 @@ outputs:
       changes[].row: (integer or null) Its row in the file
       changes[].fields: (object) The `old` and `new` for each field that changes. Secrets are replaced by `(not shown)`. Several checks add fields such as `checks` (their number), `check 2 url` and `former check 3`
       effects: (array) Who gains and loses. Each table has `period` (empty for the balances), [`basis`](../guides/corrections.md#read-the-preview), `currency`, the totals `before` and `after`, and `owners` with `owner`, `name`, `before` and `after`
+      not_undoable: (array) A sentence for each effect that [an undo](../guides/corrections.md#undo-a-sheet) could not take back
       unchanged: (integer) The number of followers in the file that do not change
       missing: (array) The `id` and `name` of each enrolled follower that the file lacks
       variables: (array) The names of the environment variables that the file uses
@@ -1946,7 +1947,8 @@ commands:
         `max_weight` is the highest weight that the cluster accepts.
         A follower with [values from a browser form](../guides/fleet.md#changes-made-in-the-browser) has `edits`, each with
         `field`, `user`, `at` and the `former` names or owners.
-        `ended_token_of` is the owner to whom an undo would give back a push token that has ended
+        `ended_token_of` is the owner to whom an undo would give back a push token that has ended. `rules` is the
+        [rules version](../operating/upgrade.md#rules-versions) in force, from version 15 on
     errors: *invalid
   FLEET AUDIT:
     sent by: users
@@ -1992,6 +1994,7 @@ commands:
       UNDO span: >-
         In place of `FROM`: the times of a wrong change and of the next change of the same values, as `begin-end` in Unix milliseconds from the
         audit trail. The correction covers exactly what the wrong change has counted for. With only `begin`, it also holds from now on.
+        `OWNER` may then be empty, for a follower that had no owner.
     reply: OK
     errors:
       NOFOLLOWER: *unknown
@@ -2160,7 +2163,9 @@ commands:
     sent by: program
     notes: >-
       **Undo** sends it. If the command enrolls a follower again or transfers it, the push token that a retirement or a
-      transfer has ended works again, but only for the owner who had that token.
+      transfer has ended works again, but only for the owner who had that token. After a transfer, that owner also gets the access
+      file and the notification address back. Here, `FOLLOWER SET` also takes `CHECK BEFORE serial`, which restores the check that an
+      audit entry with `secrets_kept` has replaced.
     arguments:
       command: A command of `FLEET APPLY`, or `FLEET WITHDRAW`, `FLEET REVERT` or `OWNER REMOVE`.
     reply: OK

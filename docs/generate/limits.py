@@ -32,9 +32,9 @@ from super_node.ledger.enrollment import (
     owner_commands,
     request_commands,
     requests,
-    roster,
     services,
     terms,
+    transfers,
 )
 from super_node.ledger.enrollment.account_syntax import MAX_EMAIL_BYTES
 from super_node.ledger.enrollment.logins import INVITATION_S, LINK_S, PROPOSAL_MS
@@ -144,7 +144,7 @@ _SECTIONS: dict[str, list[tuple[str, int | str, str]]] = {
             "The turn's reward or penalty is capped. Pay by time still uses the whole weight",
         ),
         ("Points of one adjustment", f"±{arguments.MAX_ADJUSTMENT:,}", _REJECTED),
-        ("Transfers of one follower", roster.MAX_TRANSFERS, "Rejected. Enroll the service under a new id"),
+        ("Transfers of one follower", transfers.MAX_TRANSFERS, "Rejected. Enroll the service under a new id"),
         ("A follower's own windows, in the current budget period and later", away.MAX_ANNOUNCED, _REJECTED),
         (
             f"""Windows for a group or for all, including those that ended in the last

@@ -8,6 +8,7 @@ A follower talks to any node of the cluster:
 4. If its node is unreachable or has no leader, it resends the command to the next node. JOIN and REPORT are
    idempotent.
 5. If its machine was suspended, it sends JOIN immediately, because its turn may be open or over.
+6. If it is retired while it runs, it keeps sending JOIN, because the operator may undo the retirement.
 """
 
 from __future__ import annotations
@@ -29,6 +30,7 @@ from super_node.settings import SecuritySettings
 
 LATE_S = 0.05  # after an interval should be open, its followers begin to answer: it opens a little late
 AGAIN_S = 0.5  # after a turn that it does not answer, a follower asks for its next one this often
+RETIRED_S = 5.0  # how often a retired follower asks whether it is enrolled again
 PAUSE_S = 0.2  # before the next node is tried
 LEAVE_S = 3.0  # how long LEAVE is tried
 LISTEN_S = 0.25  # how soon a pool notices that it is to stop, or that the machine has slept
@@ -54,6 +56,7 @@ class ReportingFollower:
         self.refused = False  # for good: it has the wrong version, for instance
         self.turn: int | None = None  # its next one; None: it has to ask
         self.wakes_at = 0.0  # time.monotonic(): when it has something to say
+        self._was_admitted = False  # ever, in this run
         self._join = join_command(name, version, address or None)
 
     def commands(self) -> list[CommandWords]:
@@ -80,6 +83,7 @@ class ReportingFollower:
             if not self.joined:
                 log.info("%s: joined", self.name)
             self.joined = True
+            self._was_admitted = True
             next_turn = _NEXT_TURN.fullmatch(str(answer))
             if next_turn is None:
                 raise NodeUnfitError(f"answered {str(answer)[:100]!r} to {command[1]}")
@@ -92,6 +96,11 @@ class ReportingFollower:
             self.joined = False
             self._ask_in(left_s)
             log.warning("%s: banned, rejoining in %g s", self.name, left_s)
+        elif error.startswith("RETIRED") and self._was_admitted:
+            if self.joined:
+                log.warning("%s: waiting to be enrolled again: %s", self.name, error)
+            self.joined = False
+            self._ask_in(RETIRED_S)
         elif command[1] == "JOIN":
             self.refused = True
             log.error("%s: not admitted: %s", self.name, error)

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from collections import Counter
 
+from super_node.ledger.enrollment.replaced import FormerTenure
+
 
 def is_own_channel(channel: bytes) -> bool:
     """Whether it is one of the channels of Events. Subscribers rely on them, so no client publishes there."""
@@ -34,7 +36,8 @@ class Events:
         self._pending: list[tuple[str, str]] = []
         # Followers: one for each command, and all of a piece. ServerApplication reads and resets it.
         self.worked_on = 0
-        self.transferred: list[str] = []  # the services whose logins the machine ends after this command
+        # The services whose logins the machine ends after this command, with any tenure that an undo resumes.
+        self.transferred: dict[str, FormerTenure | None] = {}
         self.removed_owners: list[str] = []  # likewise, the owners
         self.forget_counts()
 

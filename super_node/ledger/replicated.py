@@ -10,6 +10,7 @@ from super_node.ledger.enrollment.edit_record import Edit
 from super_node.ledger.enrollment.followers import Follower
 from super_node.ledger.enrollment.logins import Login, Proposal
 from super_node.ledger.enrollment.owners import Owner
+from super_node.ledger.enrollment.replaced import FormerCheck, FormerTenure
 from super_node.ledger.enrollment.requests import OwnerRequest
 from super_node.ledger.enrollment.terms import AwayRules, Terms, Window
 from super_node.ledger.invariants import check_ledger
@@ -138,6 +139,9 @@ REPLICATED: dict[str, Any] = {
     "books.journal": list[Transaction],
     "books.queue": list[str],
     "books.checked": dict[int, CheckedPage],
+    "replaced.checks": dict[str, tuple[FormerCheck, ...]],
+    "replaced.tenures": dict[str, tuple[FormerTenure, ...]],
+    "awaited": dict[str, int],
 }
 # A snapshot contains the paths above, so they cannot change. These tables have another attribute in the code.
 ATTRIBUTE_OF_PATH = {

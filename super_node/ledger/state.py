@@ -14,6 +14,7 @@ from super_node.ledger.enrollment.edits import Edits
 from super_node.ledger.enrollment.followers import LEFT, MEMBER, Follower, Followers
 from super_node.ledger.enrollment.logins import Logins
 from super_node.ledger.enrollment.owners import Owner
+from super_node.ledger.enrollment.replaced import Replaced
 from super_node.ledger.enrollment.requests import OwnerRequests
 from super_node.ledger.enrollment.terms import AllTerms
 from super_node.ledger.events import Events
@@ -115,6 +116,7 @@ class Ledger:
         self.logins = Logins()
         self.audit_trail = AuditTrail()
         self.edits = Edits()
+        self.replaced = Replaced()
         self.fleet_lease: Lease | None = None
         self.fleet_act = 0  # the act of the run that has the lease; 0 before its first change
 
@@ -123,6 +125,7 @@ class Ledger:
         self.timeline = Timeline()
         self.trails: dict[str, Trail] = {}  # by follower
         self.pushes = Pushes()
+        self.awaited: dict[str, int] = {}  # see measurement/first_reports.py
         self.excuses: dict[str, Excuse] = {}  # by id, for ever
 
         # Points

@@ -16,7 +16,9 @@ from typing import NamedTuple
 import msgspec
 
 from super_node.ledger.enrollment.logins import OWNER_PREFIX
+from super_node.ledger.enrollment.replaced import FormerTenure
 from super_node.ledger.enrollment.request_commands import void_proposals
+from super_node.ledger.measurement.first_reports import await_report
 from super_node.ledger.measurement.push_commands import await_new_access
 from super_node.machine.logins import Directory
 from super_node.machine.users import delete_users
@@ -65,19 +67,54 @@ def end_service_logins(directory: Directory) -> None:
     ledger = directory.ledger
     lines = directory.users.lines
     while ledger.events.transferred:
-        service_id = ledger.events.transferred.pop()
+        service_id, resumed = ledger.events.transferred.popitem()
         seller = OWNER_PREFIX + ledger.terms.of(service_id).former_owners[-1].owner
         has_lost_access = seller in lines and bool(rights_of(lines[seller]).hashes)
 
         user = user_of(service_id)
         line = lines.get(user)
-        if line is not None and rights_of(line).keys == [f"follower:{service_id}"]:
+        is_own_user = line is not None and rights_of(line).keys == [f"follower:{service_id}"]
+        if line and is_own_user and not _predates_first_owner(directory, user, resumed):
             delete_users(directory.users, [b"ACL", b"DELUSER", user.encode()])
             directory.note_change(user, line)
             has_lost_access = True
+            if tenures := ledger.replaced.tenures.get(service_id):
+                tenures[-1].user_rules = line
 
-        if has_lost_access:
+        if resumed and not resumed.keeps_access:
+            _restore_access(directory, service_id, resumed, was_refused=has_lost_access)
+        elif has_lost_access:
             await_new_access(ledger, directory.context, ledger.known(service_id))
+
+
+def _predates_first_owner(directory: Directory, user: str, resumed: FormerTenure | None) -> bool:
+    """Whether an undo removes a service's first owner, under whom the service's user has not changed."""
+    if resumed is None or not resumed.keeps_access:
+        return False
+    changes = _changes(directory, "user")
+    return not any(change.user == user and change.serial > resumed.serial for change in changes)
+
+
+def _restore_access(
+    directory: Directory, service_id: str, resumed: FormerTenure, *, was_refused: bool
+) -> None:
+    """After an undone transfer: accept the former access file again, and stop waiting for a new one.
+
+    was_refused: the undone owner has had access, so the former owner's program may have lost it."""
+    ledger = directory.ledger
+    user = user_of(service_id)
+    if resumed.user_rules and user not in directory.users.lines:
+        directory.users.lines[user] = resumed.user_rules
+        directory.users.changed.add(user)
+        directory.note_change(user, None)
+        was_refused = True
+
+    job = ledger.pushes.jobs.get(service_id)
+    if job and not (job.key or resumed.had_job):
+        ledger.pushes.put(service_id, None)
+        was_refused = True
+    if was_refused:
+        await_report(ledger, directory.context, ledger.known(service_id))
 
 
 def end_owner_logins(directory: Directory) -> None:

@@ -13,6 +13,7 @@ from typing import NamedTuple
 from super_node.ledger.enrollment.audit_actions import ActKind, AuditAction
 from super_node.ledger.enrollment.fleet_replies import ListedAuditEntry
 from super_node.ledger.enrollment.owner_fields import DETAIL_ACTIONS
+from super_node.ledger.enrollment.terms import hides_a_part
 from super_node.ledger_client import LedgerClient
 from super_node.operations.corrections import unpaid_periods
 from super_node.operations.payouts.statement_facts import read_audit
@@ -26,7 +27,6 @@ from super_node.runtime.wording import abridged, owner_label, service_label
 SETTINGS = frozenset((AuditAction.NAME, AuditAction.CHECK, *DETAIL_ACTIONS))
 _ONE_AT_A_TIME = SETTINGS | {AuditAction.OWNER_ADD}
 _UNDONE_AS_A_WHOLE = (ActKind.SHEET, ActKind.FORM)
-_HIDDEN = "…"  # see PRIVATE_FIELDS
 
 
 class Act(NamedTuple):
@@ -80,9 +80,9 @@ def _verb(entry: ListedAuditEntry) -> str:
 
 
 def can_be_restored(entry: ListedAuditEntry) -> bool:
-    """Whether an undo can restore what an entry has replaced. The audit trail lacks the secrets of checks."""
+    """Whether an undo can restore what an entry has replaced."""
     if entry.action == AuditAction.CHECK:
-        return not entry.old or not ("secrets_index" in entry.old or _HIDDEN in str(entry.old))
+        return not entry.old or entry.is_kept or not hides_a_part(entry.old)
     return can_be_corrected(entry) or entry.action in SETTINGS or entry.action == AuditAction.CORRECT
 
 

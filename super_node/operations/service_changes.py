@@ -10,9 +10,7 @@ from super_node.runtime.wording import owner_label
 
 
 def can_be_corrected(entry: ListedAuditEntry) -> bool:
-    """Whether a correction can restore the value from before an entry. It cannot remove a first owner."""
-    if entry.action == AuditAction.OWNER:
-        return bool(entry.old)
+    """Whether a correction can restore the value from before an entry."""
     return term_change(entry) is not None
 
 

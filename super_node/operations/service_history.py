@@ -57,6 +57,7 @@ class ServiceHistory:
     def __init__(self, entries: Sequence[ListedAuditEntry], records: Iterable[Correction]) -> None:
         self.records = list(records)
         self._changes = [change for change in map(term_change, entries) if change]
+        self.added_at = next((entry.at for entry in entries if entry.action == AuditAction.ADD), 0)
 
         withdrawn_at = {entry.at for entry in entries if entry.action == AuditAction.WITHDRAW}
         self._undone_at = withdrawn_at | {record.at for record in self.records if record.is_undo}
@@ -65,6 +66,12 @@ class ServiceHistory:
     def is_by_correction(self, change: TermChange) -> bool:
         """Whether a correction, or its withdrawal, has made this change itself."""
         return change.at in self._corrected_at
+
+    def names_first_owner(self, change: TermChange) -> bool:
+        """Whether a change has given its owner the service's earlier time too."""
+        if change.term != "owner" or change.old:
+            return False
+        return not any(other.term == "owner" and other.serial < change.serial for other in self._changes)
 
     def value_before(self, change: TermChange) -> Value:
         """Return the value that would hold without a change. The change before it may have been undone."""

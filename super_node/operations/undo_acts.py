@@ -10,7 +10,6 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Iterable, Sequence
 from contextlib import suppress
-from enum import Enum
 from itertools import chain
 from typing import NamedTuple
 
@@ -18,7 +17,10 @@ from super_node.ledger.enrollment.audit_actions import ActKind, AuditAction
 from super_node.ledger.enrollment.fleet_replies import ListedAuditEntry
 from super_node.ledger.enrollment.owner_fields import OwnerField
 from super_node.ledger.measurement.check_types import Check
+from super_node.ledger.measurement.pushes import TokenChange
 from super_node.ledger.money.journal import exact
+from super_node.ledger.money.journal_kinds import JournalAction
+from super_node.ledger.money.payments import UNOWNED
 from super_node.ledger_client import LedgerClient
 from super_node.ledger_client import follower as follower_commands
 from super_node.ledger_client import owner as owner_commands
@@ -33,34 +35,19 @@ from super_node.operations.fleet.roster import Roster
 from super_node.operations.outdated_files import outdated_file_warnings
 from super_node.operations.service_history import term_change
 from super_node.operations.undo_changes import RestoredValue, UndoPlan
+from super_node.operations.undo_remainders import (
+    POSSIBLE,
+    Remainder,
+    can_be_undone_now,
+    in_words,
+    lasting_effects,
+)
 from super_node.runtime.asking import Asker, BatchAsker, NoPermissionError
 from super_node.runtime.progress import Progress, begin_step, quiet
 from super_node.runtime.rules import NEWEST, Rules
 from super_node.runtime.wording import abridged, moment_label, owner_label, period_label, service_label
 
 WRONG_SHEET = "A wrong sheet was uploaded"  # the default reason
-
-
-class Remainder(Enum):
-    """What an undo cannot restore. The value is the sentence, with a place for the names."""
-
-    REPORTS = (
-        "the reports of {} do not resume by themselves: create a new push token or access file if there was "
-        "one, and start the reporting program again"
-    )
-    FIRST_OWNER = "the first owner of {} stays: to name another, correct the oldest unpaid period"
-    CHECK = (
-        "the health check of {} stays, because the former check had a secret, a query or a body: enter it "
-        "again, or upload the right sheet"
-    )
-    ACCOUNT = "the account of {} stays, because another owner now has the former account"
-    ADDRESS = "the address for notifications about {} was removed: its owner must enter it again"
-    CHANGED_AGAIN = "what was changed again since then stays, for {}"
-    OWNER = "the added owner {} stays, with a service or with pay"
-    PAID = (
-        "the pay for {} has a payout, and stays as it is: undo that payout and repeat this undo, or make up "
-        "for it with a bonus or deduction"
-    )
 
 
 class RestoredSetting(NamedTuple):
@@ -99,7 +86,8 @@ class ActUndo:
         self.remainders: dict[Remainder, list[str]] = defaultdict(list)
 
         corrected = _corrected_terms(entries)
-        self.pay = UndoPlan(cluster, [entry for entry in entries if _term_of(entry) not in corrected])
+        changes = [entry for entry in entries if _term_of(entry) not in corrected]
+        self.pay = UndoPlan(cluster, [entry for entry in changes if can_be_undone_now(entry, roster)])
         self._standing = standing_serials(self.pay.trail)
         self.correction = self._own_correction()
 
@@ -123,7 +111,7 @@ class ActUndo:
     @property
     def is_whole(self) -> bool:
         """Whether nothing of the act stays."""
-        return not any(self.remainders.values())
+        return not any(names for kind, names in self.remainders.items() if kind not in POSSIBLE)
 
     @property
     def lines(self) -> list[UndoLine]:
@@ -147,8 +135,7 @@ class ActUndo:
     @property
     def remainders_in_words(self) -> list[str]:
         """A sentence for each kind of effect that stays, the most urgent first."""
-        names = {kind: list(dict.fromkeys(self.remainders[kind])) for kind in Remainder}
-        return [kind.value.format(abridged(names[kind])) for kind in Remainder if names[kind]]
+        return in_words(self.remainders)
 
     def _standing_entries(self, action: AuditAction) -> list[ListedAuditEntry]:
         return [entry for entry in self._entries if entry.action == action and entry.serial in self._standing]
@@ -189,7 +176,7 @@ class ActUndo:
         added = [entry.owner or "" for entry in self._standing_entries(AuditAction.OWNER_ADD)]
         enrolled = filter(self._is_enrolled_afterwards, self._roster.followers)
         with_service = set(map(self._owner_afterwards, enrolled))
-        with_money = _owners_with_money(self._cluster) if added else set()
+        with_money = self._keeping_money(added) if added else set()
 
         removed = []
         for owner in added:
@@ -198,6 +185,28 @@ class ActUndo:
             else:
                 removed.append(owner)
         return removed
+
+    def _returned_balances(self) -> set[int]:
+        """Return the moves from the services that this undo leaves without an owner, by serial number."""
+        money = LedgerClient(self._cluster).money
+        serials = set()
+        for service in (service for service, owner in self._owners.items() if not owner):
+            for transaction, _ in money.all_entries(UNOWNED + service):
+                if transaction.action == JournalAction.MOVE and not transaction.key:
+                    serials.add(transaction.serial)
+        return serials
+
+    def _keeping_money(self, owners: Sequence[str]) -> set[str]:
+        """Return those of these owners who still have money in the books after the undo."""
+        with_money = _owners_with_money(self._cluster).intersection(owners)
+        returned = self._returned_balances() if with_money else set()
+        money = LedgerClient(self._cluster).money
+
+        keeping = set()
+        for owner in with_money:
+            if any(transaction.serial not in returned for transaction, _ in money.all_entries(owner)):
+                keeping.add(owner)
+        return keeping
 
     def _plan_settings(self) -> None:
         removed = set(self.removed_owners)
@@ -210,7 +219,7 @@ class ActUndo:
                 if entry.serial in replaced:
                     self.remainders[Remainder.CHANGED_AGAIN].append(self._name(entry))
             elif not can_be_restored(entry):
-                self.remainders[Remainder.CHECK].append(self._name(entry))
+                continue  # see _note_other_remainders
             elif entry.action == AuditAction.OWNER_ACCOUNT and (entry.old or "").lower() in taken_accounts:
                 self.remainders[Remainder.ACCOUNT].append(self._name(entry))
             else:
@@ -247,33 +256,60 @@ class ActUndo:
 
     def _plan_reports(self) -> None:
         """Find out how the services that are enrolled again, or go back to their owner, will report."""
-        has_job = {}
-        for entry in self.pay.trail:
-            if entry.action == AuditAction.PUSH:
-                has_job[entry.follower] = entry.new is not None
-        gets_check = {entry.follower: bool(entry.old) for entry in self._standing_entries(AuditAction.CHECK)}
-
+        lacks_access = self._services_without_access()
         for service_id in filter(self._is_enrolled_afterwards, self._owners | self._enrolled):
             service = self._roster.followers[service_id]
             owner = self._owner_afterwards(service_id)
             if not service.retired and owner == service.owner:
                 continue
-            is_probed = gets_check.get(service_id, service.check is not None)
             if service.ended_token_of == owner:
                 self.tokens.append(service_id)
-            elif has_job.get(service_id) or (service.retired and not is_probed):
+            elif service_id in lacks_access:
                 self.remainders[Remainder.REPORTS].append(service_label(service_id))
 
+    def _services_without_access(self) -> set[str]:
+        """Return the services that need a new push token or access file, unless their token is restored."""
+        last = max(entry.serial for entry in self._entries)
+        kept = {
+            entry.follower for entry in self._entries if entry.action == AuditAction.OWNER and entry.is_kept
+        }
+        has_job = {}
+        sold = set()
+        for entry in self.pay.trail:
+            if entry.action == AuditAction.PUSH:
+                has_job[entry.follower] = entry.new is not None
+                if entry.serial > last and entry.new and entry.new["token"] == TokenChange.NEW:
+                    kept.discard(entry.follower)
+            elif entry.action == AuditAction.OWNER and entry.old and entry.serial > last:
+                sold.add(entry.follower)
+
+        services = set()
+        for service in map(self._roster.followers.__getitem__, self._owners | self._enrolled):
+            stays_silent = service.id in sold or self._roster.rules < Rules.AWAITED_REPORTS
+            if has_job.get(service.id) and service.id not in kept:
+                services.add(service.id)
+            if service.retired and service.check is None and stays_silent:
+                services.add(service.id)
+        return services
+
     def _note_other_remainders(self) -> None:
-        for entry in self._entries:
-            if entry.action == AuditAction.NOTIFY:
-                self.remainders[Remainder.ADDRESS].append(self._name(entry))
-            is_first_owner = entry.action == AuditAction.OWNER and not entry.old
-            if is_first_owner and self._owner_afterwards(entry.follower or "") == entry.new:
-                self.remainders[Remainder.FIRST_OWNER].append(self._name(entry))
+        for entry in filter(self._has_lasted, self._entries):
+            for remainder in lasting_effects(entry, self._roster):
+                self.remainders[remainder].append(self._name(entry))
 
         if self.pay.paid_periods:
             self.remainders[Remainder.PAID] = [period_label(name) for name in sorted(self.pay.paid_periods)]
+
+    def _has_lasted(self, entry: ListedAuditEntry) -> bool:
+        """Whether a change is still in force."""
+        service = self._roster.followers.get(entry.follower or "")
+        if service and not can_be_undone_now(entry, self._roster):
+            return self._owner_afterwards(service.id) == entry.new
+        if service and entry.action == AuditAction.OWNER:
+            return self._is_transferred(service.id)
+        if service and entry.action == AuditAction.RETIRE:
+            return service.retired and self._is_enrolled_afterwards(service.id)
+        return entry.serial in self._standing
 
     def _pay_commands(self, record_id: str, reason: str) -> dict[str, list[CommandWords]]:
         commands = {}
@@ -361,7 +397,8 @@ def _restoration(entry: ListedAuditEntry) -> tuple[str, str, CommandWords]:
     if entry.action == AuditAction.CHECK:
         check = Check.from_shown(entry.old) if entry.old else None
         urls = ", ".join(endpoint.url for endpoint in check.endpoints) if check else ""
-        return "health check", urls, follower_commands.set_command(service, check=check_arguments(check))
+        arguments = ["BEFORE", str(entry.serial)] if entry.is_kept else check_arguments(check)
+        return "health check", urls, follower_commands.set_command(service, check=arguments)
 
     fields = [field for field in OwnerField if field.action == entry.action]
     if entry.action == AuditAction.OWNER_ADDRESS:

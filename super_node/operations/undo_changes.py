@@ -11,12 +11,14 @@ from collections.abc import Iterator, Sequence
 from itertools import chain, count
 from typing import Any, NamedTuple
 
+from super_node.ledger.enrollment.audit_actions import AuditAction
 from super_node.ledger.enrollment.fleet_replies import ListedAuditEntry
 from super_node.ledger.field_types import LAST_MS
 from super_node.ledger.measurement.uptime import without
 from super_node.ledger.money.corrections import CorrectedValues
 from super_node.ledger.money.period_replies import ListedPeriod
 from super_node.ledger.money.periods import PeriodState
+from super_node.ledger.points.claims import AuditedPayoutState
 from super_node.ledger_client import LedgerClient
 from super_node.ledger_client.fleet import undo_command
 from super_node.ledger_client.follower import retire_command
@@ -71,6 +73,7 @@ class UndoPlan:
         free_in_steps(trail)
 
         self._histories = histories_of(self.trail, services)
+        self._payouts_begun = _payouts_begun(self.trail)
         self.restored: list[RestoredValue] = []
         self.paid_periods: set[str] = set()
 
@@ -81,13 +84,22 @@ class UndoPlan:
 
     def _unpaid_spans(self, history: ServiceHistory, change: TermChange) -> list[Span]:
         spans = list(history.time_to_undo(change))
+        if spans and spans[0][0] == change.at and history.names_first_owner(change):
+            spans[0] = history.added_at, spans[0][1]
+
         for period in self._periods:
             if period.payout or period.state == PeriodState.EXPIRED:
                 unpaid = list(without(spans, [(period.begins_at, period.until)]))
-                if unpaid != spans:
+                if unpaid != spans and self._has_paid_for(period, change):
                     self.paid_periods.add(period.name)
                 spans = unpaid
         return list(without(spans, [(0, self._periods[0].begins_at)]))
+
+    def _has_paid_for(self, period: ListedPeriod, change: TermChange) -> bool:
+        """An earlier period has paid a first owner only if its payout was made after the change."""
+        if change.at < period.until:
+            return True
+        return period.payout is not None and self._payouts_begun.get(period.payout, 0) > change.serial
 
     def commands(self, record_id: str, reason: str) -> dict[str, list[CommandWords]]:
         """Return the commands by service. A service's further corrections get ids such as ID-2."""
@@ -107,6 +119,15 @@ class UndoPlan:
 
     def _period_at(self, at_ms: int) -> ListedPeriod:
         return next(period for period in reversed(self._periods) if period.begins_at <= at_ms)
+
+
+def _payouts_begun(oldest_first: Sequence[ListedAuditEntry]) -> dict[str, int]:
+    """Return the serial number of the entry with which each payout last began."""
+    serials = {}
+    for entry in oldest_first:
+        if entry.action == AuditAction.PAYOUT and entry.new["state"] == AuditedPayoutState.BEGUN:
+            serials[entry.new["name"]] = entry.serial
+    return serials
 
 
 def _net_changes(entries: Sequence[ListedAuditEntry]) -> Iterator[tuple[str, TermChange]]:

@@ -14,6 +14,7 @@ from typing import NamedTuple
 from msgspec import to_builtins
 from msgspec.structs import replace
 
+from super_node.ledger.enrollment.audit_actions import AuditAction
 from super_node.ledger.enrollment.fleet_replies import ListedAuditEntry, ListedFollower
 from super_node.ledger.field_types import LAST_MS, Spans
 from super_node.ledger.measurement.uptime import without
@@ -28,7 +29,6 @@ from super_node.operations.corrections import Outlook, preview_commands, send
 from super_node.operations.fleet.maintenance import has_window
 from super_node.operations.fleet.roster import NotFoundError, Roster
 from super_node.operations.payouts.statement_facts import read_audit
-from super_node.operations.service_changes import can_be_corrected
 from super_node.operations.service_history import histories_of, term_change
 from super_node.operations.undo_changes import UndoPlan
 from super_node.raft.formatting import short_duration
@@ -338,7 +338,8 @@ def _changes_to_undo(cluster: Asker, listed: ExcuseOrCorrection) -> list[ListedA
     free_in_steps(entries)
 
     own_changes = [entry for entry in own_changes if entry.follower in services]
-    first_owners = [entry.follower or "" for entry in own_changes if not can_be_corrected(entry)]
+    namings = [entry for entry in own_changes if entry.action == AuditAction.OWNER and not entry.old]
+    first_owners = [entry.follower or "" for entry in namings]
     if unrecorded and (listed.first.at < missing_before or unrecorded.intersection(first_owners)):
         raise ClusterError(
             f"the values from before {listed.first.id!r} cannot be restored: instead of undoing it, enter a "

@@ -14,7 +14,7 @@ import msgspec
 from msgspec.structs import replace
 
 from super_node.ledger.enrollment.account_syntax import abbreviated
-from super_node.ledger.enrollment.audit_actions import AuditAction
+from super_node.ledger.enrollment.audit_actions import ActKind, AuditAction
 from super_node.ledger.enrollment.fleet_replies import ListedAuditEntry
 from super_node.ledger.money.corrected_figures import by_precedence, values_at
 from super_node.ledger.money.correction_replies import audited_corrections
@@ -79,13 +79,16 @@ class StatementHistory:
         }
         self._corrections = audited_corrections(entry for entry in entries if entry.at <= self._complete_at)
         for entry in entries:
-            # A follower's first owner also gets the time from before it was named.
-            if (
-                entry.action == AuditAction.OWNER
-                and entry.follower
-                and (entry.old or (entry.follower, "") in self._lines)
-            ):
+            if entry.action == AuditAction.OWNER and entry.follower and self._is_transfer(entry):
                 self._transfers[entry.follower].append(entry)
+
+    def _is_transfer(self, entry: ListedAuditEntry) -> bool:
+        """A follower's first owner also gets the time before it was named, even after an undone owner."""
+        if (entry.follower, "") in self._lines:
+            return True
+        is_first = entry.follower not in self._transfers
+        removes_first_owner = is_first and entry.act_kind == ActKind.UNDO and not entry.new
+        return bool(entry.old) and not removes_first_owner
 
     def close(self) -> None:
         """Free the corrections in steps, so that a node's other threads can run."""

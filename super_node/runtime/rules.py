@@ -192,6 +192,11 @@ class Rules(IntEnum):
     FINDING_DETAILS = 15  # a finding says what a redirect has withheld, and which certificate expires when
     OWN_CERTIFICATES = 15  # each certificate of a service has its own notices
 
+    KEPT_FOR_UNDO = 15  # an undo restores a check's secrets, and the access and address that a transfer ends
+    UNDONE_OWNERS = 15  # an undo can leave a service without an owner
+    AWAITED_REPORTS = 15  # a self-reporting service that an undo enrolls again has a day for its first report
+    UNDONE_ACCOUNTS = 15  # an account that an undo has restored does not count as changed
+
 
 FIRST, NEWEST = int(min(Rules)), int(max(Rules))
 OLDEST_RUNNING = 13

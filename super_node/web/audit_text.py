@@ -12,6 +12,7 @@ from super_node.ledger.enrollment.fleet_replies import ListedAuditEntry
 from super_node.ledger.enrollment.logins import OWNER_PREFIX, LoginRole
 from super_node.ledger.enrollment.owner_fields import OwnerField
 from super_node.ledger.enrollment.requests import RequestState
+from super_node.ledger.measurement.pushes import TokenChange
 from super_node.ledger.money.journal import UNDO_OF
 from super_node.ledger.money.plans import read_plan
 from super_node.ledger.points.claims import AuditedPayoutState
@@ -105,6 +106,7 @@ _PROPOSED_ROLE = {
     AuditAction.USER_CONFIRM: "confirmed the role {role} for {login}",
     AuditAction.USER_REJECT: "rejected the role {role} for {login}",
 }
+_AWAITS_ACCESS = "left {service} unmeasured until it reports again"
 _VERBS: dict[str, str] = {  # by the new state of a payout or a request
     AuditedPayoutState.BEGUN: "began",
     AuditedPayoutState.COMPLETE: "made",
@@ -178,7 +180,7 @@ def describe_entry(entry: ListedAuditEntry) -> AuditDescription:
     hidden = {key for key in old | new if placeholders.intersection(_SHOWN_AS.get(key, (key,)))}
     if entry.action in _TOPICS:
         hidden |= _HIDDEN | _HIDDEN_IN.get(entry.action, set())
-    keys = [key for key in old | new if key not in hidden]
+    keys = [key for key in old | new if key not in hidden and template != _AWAITS_ACCESS]
     return AuditDescription(
         entry.at, _login_label(entry.user), template.format_map(values), list(_details(keys, old, new))
     )
@@ -201,6 +203,11 @@ def _template(entry: ListedAuditEntry) -> str:
             return f"{'revoked' if _is_off(entry.new) else 'restored'} the access of {{login}}"
         if _role(entry.old) != _role(entry.new) != _CUSTOM:
             return "changed the role of {login}"
+    if entry.action == AuditAction.PUSH and entry.new:
+        if entry.new["token"] == TokenChange.RESTORED:
+            return "restored the push token of {service}"
+        if entry.new["token"] == TokenChange.ENDED:
+            return "ended the push token of {service}" if entry.old else _AWAITS_ACCESS
     if entry.action in _PROPOSED_ROLE and "role" in entry.new:
         return _PROPOSED_ROLE[entry.action]
 

@@ -213,6 +213,18 @@ def test_joins_again_when_the_ban_is_over(cluster: FakeCluster, start: Start) ->
     assert sent(cluster, "JOIN") == 3, "at first, too early, and again"
 
 
+def test_reports_again_when_a_retirement_is_undone(
+    cluster: FakeCluster, start: Start, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("super_node.follower.pool.RETIRED_S", 0.01)
+    pool = start(ReportingFollower("a"))
+    refusals = ["RETIRED a was retired"] * 3 + ["NOFOLLOWER a has left; JOIN again"]
+    cluster.script = lambda _node, _words: FakeError(refusals.pop()) if refusals else ...
+    cluster.open()
+    eventually(lambda: cluster.reports == [("a", 1)] or pool.refused, "the report after the retirement")
+    assert not pool.refused
+
+
 @pytest.mark.slow
 @pytest.mark.parametrize("banned", [False, True])
 def test_asks_for_its_turn_at_once_when_its_machine_has_slept(

@@ -79,3 +79,43 @@ def test_a_restore_recovers_a_sheet_and_its_undo(server: EmbeddedServer, is_undo
 
     owners = read_roster(fleet).current_owners()
     assert ([owner.name for owner in owners], acts(fleet)) == (["ann", "bob", "cy"], [])
+
+
+@pytest.mark.parametrize("wrong", ["FOLLOWER SET a OWNER bob", "FOLLOWER RETIRE a"])
+@pytest.mark.parametrize("last_in_backup", ["token", "sheet", "old token"])
+def test_a_restore_keeps_the_backups_token_that_an_undo_has_restored(
+    server: EmbeddedServer, wrong: str, last_in_backup: str
+) -> None:
+    with new_client(server.uri) as client:
+        fleet = Fleet(server.uri, client)
+        fleet.ok("FOLLOWER", "PUSH", "a", "TOKEN", TOKEN)
+        if last_in_backup != "sheet":
+            fleet.back_up()
+        if last_in_backup == "old token":
+            fleet.ok("FOLLOWER", "PUSH", "a", "TOKEN", "cd" * 32)
+        LedgerClient(fleet).fleet.lease("run", RENEWED_MS)
+        apply(fleet, wrong)
+        if last_in_backup == "sheet":
+            fleet.back_up()
+        undo_latest(fleet)
+        fleet.project()
+        fleet.restore()
+    assert (fleet.do("~PUSH", TOKEN) == "OK") == (last_in_backup != "old token")
+
+
+def test_a_restore_recovers_an_undone_check_and_first_owner(server: EmbeddedServer) -> None:
+    with new_client(server.uri) as client:
+        fleet = Fleet(server.uri, client)
+        fleet.ok("FOLLOWER", "SET", "d", "ENROLL", "CHECK", "https://user:hush@d.example/")
+        before = fleet.machine.ledger.terms.of("d").check
+        fleet.back_up()
+        LedgerClient(fleet).fleet.lease("run", RENEWED_MS)
+        apply(fleet, "FOLLOWER SET d OWNER bob CHECK https://wrong.example/")
+        undo_latest(fleet)
+        fleet.project()
+        for database in map(client.get_database, set(client.list_database_names()) - {"admin", "local"}):
+            for name in database.list_collection_names():
+                assert "hush" not in str(list(database[name].find()))
+        fleet.restore()
+    terms = fleet.machine.ledger.terms.of("d")
+    assert (terms.owner, terms.check) == ("", before)

@@ -145,20 +145,6 @@ def test_a_change_beside_a_sheet_is_no_part_of_it(office: Office) -> None:
     assert [service.weight for service in read_roster(office.cluster).select()] == [1, 5]
 
 
-def test_checks_are_restored_unless_the_audit_trail_lacks_a_part(office: Office) -> None:
-    head = "name,url,status,text"
-    office.upload(
-        "a,https://a.example/,204,", "a,tcp://a.example:22,,", "b,https://b.example/?key=1,,ok", head=head
-    )
-    before = read_roster(office.cluster).followers["a"].check
-    office.upload("a,https://wrong.example/,,", "b,https://wrong.example/b,,", head=head)
-
-    for text in office.undo():
-        assert "health check of b stays" in text
-    services = read_roster(office.cluster).followers
-    assert (services["a"].check, services["b"].url) == (before, "https://wrong.example/b")
-
-
 def test_a_later_account_stays_and_no_account_becomes_shared(office: Office) -> None:
     office.upload(f"a,Ann,{OTHER},2", "b,Bob,,1")
     office.cluster.ok("OWNER", "SET", "Bob", "ACCOUNT", ANN)
@@ -302,12 +288,6 @@ def test_undoing_an_undo_names_the_token_that_it_ends(office: Office) -> None:
     assert "ends the push token" in preview.text
 
 
-def test_a_first_owner_is_named_as_staying(office: Office) -> None:
-    office.upload("c,,,1")
-    office.upload("c,Cy,,1")
-    assert "first owner of c stays" in office.undo_page().text
-
-
 def test_a_sheet_that_was_applied_as_a_correction_is_undone(office: Office) -> None:
     office.give_token("a")
     before = office.fleet()
@@ -449,15 +429,6 @@ def test_a_token_that_was_revoked_meanwhile_stays_revoked(office: Office) -> Non
     office.cluster.ok("FOLLOWER", "PUSH", "a", "OFF")
     office.undo()
     assert not office.accepts()
-
-
-def test_a_reporting_program_that_has_stopped_causes_no_downtime(office: Office) -> None:
-    office.upload(RIGHT[1], prune="y")
-    _, outcome = office.undo()
-    assert "undone in part" in outcome and "start the reporting program again" in outcome
-    for _ in range(2):
-        office.cluster.run_interval(["a"])
-    assert read_roster(office.cluster).followers["a"].uptime_percent == 100
 
 
 # --- During an upgrade

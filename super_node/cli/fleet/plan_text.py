@@ -56,6 +56,10 @@ def print_plan(plan: FleetPlan, *, prune: bool) -> None:
         print(f"{title}: {len(lines):,}")
         _write(lines, sys.stdout, len(lines) if title.startswith("!") else ON_A_TERMINAL)
         print()
+    if plan.not_undoable:
+        print("If you undo this file later:")
+        _write([f"  {sentence}" for sentence in plan.not_undoable], sys.stdout, len(plan.not_undoable))
+        print()
     print_previews(plan.previews)
     sys.stdout.flush()
 
@@ -134,6 +138,7 @@ def as_json(plan: FleetPlan, variables: Iterable[str], *, applied: bool) -> dict
         "applied": applied,
         "changes": changes,
         "effects": plan.previews,
+        "not_undoable": plan.not_undoable,
         "unchanged": plan.unchanged,
         "missing": [{"id": each.id, "name": each.name} for each in plan.missing],
         "variables": sorted(variables),

@@ -15,6 +15,7 @@ from super_node.runtime.rules import Rules
 
 MAX_AUDIT_ENTRIES = 250_000  # in the ledger; MongoDB keeps all
 _MOVES = frozenset((AuditAction.GROUP, AuditAction.OWNER))
+_INDEXED = _MOVES | {AuditAction.OWNER_ACCOUNT}
 _DROPPED_AT_ONCE = 5000
 # The actions whose values are personal as a whole, and the personal keys in the values of other actions.
 _PERSONAL = DETAIL_ACTIONS | {AuditAction.CHECK, AuditAction.NOTIFY}
@@ -65,6 +66,7 @@ class AuditTrail:
     def __init__(self) -> None:
         self.entries: list[AuditEntry] = []
         self._moves: dict[str, list[AuditEntry]] = {}  # derived: each follower's changes of group or owner
+        self._accounts: dict[str, list[AuditEntry]] = {}  # derived: each owner's changes of the account
 
     @property
     def newest(self) -> int:
@@ -91,16 +93,23 @@ class AuditTrail:
     def _index(self, entry: AuditEntry) -> None:
         if entry.action in _MOVES and entry.follower:
             self._moves.setdefault(entry.follower, []).append(entry)
+        elif entry.action == AuditAction.OWNER_ACCOUNT and entry.owner:
+            self._accounts.setdefault(entry.owner, []).append(entry)
 
     def rebuild_derived(self) -> None:
         """Make what a snapshot leaves out."""
         self._moves = {}
-        for entry in [entry for entry in self.entries if entry.action in _MOVES]:
+        self._accounts = {}
+        for entry in [entry for entry in self.entries if entry.action in _INDEXED]:
             self._index(entry)
 
     def moves_of(self, name: str, action: AuditAction) -> list[AuditEntry]:
         """Return a follower's entries with the action GROUP or OWNER, oldest first."""
         return [entry for entry in self._moves.get(name, ()) if entry.action == action]
+
+    def accounts_of(self, owner: str) -> list[AuditEntry]:
+        """Return an owner's entries with the action OWNER_ACCOUNT, oldest first."""
+        return self._accounts.get(owner, [])
 
     def before(self, serial: int, limit: int) -> list[AuditEntry]:
         """Return up to `limit` entries that precede this serial number, newest first."""

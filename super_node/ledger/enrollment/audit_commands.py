@@ -142,11 +142,11 @@ def _page(
     return AuditTrailPage(
         before=next_before,
         dropped=trail.newest - len(trail.entries),
-        entries=[_listed(entry) for entry in selected],
+        entries=[_listed(ledger, entry) for entry in selected],
     )
 
 
-def _listed(entry: AuditEntry) -> ListedAuditEntry:
+def _listed(ledger: Ledger, entry: AuditEntry) -> ListedAuditEntry:
     return ListedAuditEntry(
         serial=entry.serial,
         at=entry.at,
@@ -158,4 +158,5 @@ def _listed(entry: AuditEntry) -> ListedAuditEntry:
         new=msgspec.Raw(entry.new),
         act_if_any=entry.act or msgspec.UNSET,
         act_kind_if_any=entry.act_kind or msgspec.UNSET,
+        is_kept_if_true=ledger.replaced.has(entry) or msgspec.UNSET,
     )

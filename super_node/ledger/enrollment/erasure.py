@@ -36,6 +36,14 @@ def services_of(ledger: Ledger, owner_id: str) -> list[str]:
     return [name for name, terms in ledger.terms.latest.items() if terms.owner == owner_id]
 
 
+def _former_services(ledger: Ledger, owner_id: str) -> list[str]:
+    names = []
+    for name, terms in ledger.terms.latest.items():
+        if any(former.owner == owner_id for former in terms.former_owners):
+            names.append(name)
+    return names
+
+
 def erase(ledger: Ledger, context: Context, owner_id: str) -> None:
     """Remove the current and the former details of an owner and of their retired services."""
     erase_history(ledger, owner_id)
@@ -81,7 +89,10 @@ def erase_history(ledger: Ledger, owner_id: str) -> None:
     for place, entry in theirs.items():
         trail[place] = _erased_entry(entry)
     ledger.outbox.rows.rewrite(may_have_theirs, erased_row)
+    ledger.audit_trail.rebuild_derived()
 
+    ledger.replaced.forget(services)
+    ledger.replaced.forget(_former_services(ledger, owner_id))
     ledger.requests.forget(owner_id)
     ledger.edits.forget(EditSubject.OWNER, owner_id)
     for name in services:

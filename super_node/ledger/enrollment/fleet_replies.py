@@ -73,6 +73,7 @@ class FleetListPage(msgspec.Struct):
     cursor: int | None
     followers: list[ListedFollower]
     max_weight: Annotated[int | None, Rules.LARGE_WEIGHTS] = None
+    rules: Annotated[int, Rules.UNDONE_OWNERS] = Rules.ACTS  # the version in force; older ones omit it
 
 
 class _HasDates(Protocol):
@@ -96,6 +97,12 @@ class ListedAuditEntry(msgspec.Struct, frozen=True, gc=False, kw_only=True):
     new: Any = None
     act_if_any: int | UnsetType = msgspec.field(name="act", default=UNSET)
     act_kind_if_any: ActKind | UnsetType = msgspec.field(name="act_kind", default=UNSET)
+    is_kept_if_true: bool | UnsetType = msgspec.field(name="secrets_kept", default=UNSET)
+
+    @property
+    def is_kept(self) -> bool:
+        """Whether the ledger has the secrets that this change of a check or an owner has replaced."""
+        return bool(self.is_kept_if_true)
 
     @property
     def act(self) -> int:

@@ -119,5 +119,7 @@ def _forget(ledger: Ledger, follower: Follower) -> None:
     ledger.corrections.forget(follower.id)
     ledger.pushes.put(follower.id, None)
     ledger.pushes.ended.pop(follower.id, None)
+    ledger.awaited.pop(follower.id, None)
+    ledger.replaced.forget([follower.id])
     ledger.edits.forget(EditSubject.FOLLOWER, follower.id)
     ledger.trails.pop(follower.id, None)

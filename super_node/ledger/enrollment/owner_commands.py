@@ -13,6 +13,7 @@ from msgspec import UNSET, UnsetType
 from super_node.commands import OK, READ, WRITE, Reach, RefusedError, Reply
 from super_node.ledger import arguments
 from super_node.ledger.arguments import Cursor, OwnerId
+from super_node.ledger.enrollment.account_changes import account_changed_at
 from super_node.ledger.enrollment.account_syntax import abbreviated
 from super_node.ledger.enrollment.audit_actions import AuditAction
 from super_node.ledger.enrollment.edit_record import Edit
@@ -109,7 +110,8 @@ def change_owner(ledger: Ledger, context: Context, owner_id: str, details: Mappi
             # The former mailbox may belong to somebody else now.
             ledger.logins.log_out(OWNER_PREFIX + owner_id)
         if owner.account != before.account:
-            owner = msgspec.structs.replace(owner, account_changed_at=context.at_ms)
+            changed_at = account_changed_at(ledger, context, owner_id)
+            owner = msgspec.structs.replace(owner, account_changed_at=changed_at)
         _notify(ledger, context, before, owner)
 
     ledger.put_owner(owner)

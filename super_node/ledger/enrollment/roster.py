@@ -6,8 +6,6 @@ from collections.abc import Sequence
 from functools import partial
 from typing import Annotated, Any, NamedTuple
 
-import msgspec
-
 from super_node.commands import (
     OK,
     READ,
@@ -17,17 +15,17 @@ from super_node.commands import (
     RefusedError,
     Reply,
 )
-from super_node.ledger import arguments, timekeeping
+from super_node.ledger import arguments
 from super_node.ledger.arguments import Cursor
-from super_node.ledger.enrollment import admission, owner_commands, services
+from super_node.ledger.enrollment import admission, owner_commands, services, transfers
 from super_node.ledger.enrollment.audit_actions import ActKind, AuditAction
 from super_node.ledger.enrollment.edits import EditSubject
 from super_node.ledger.enrollment.fleet_replies import FleetListPage, ListedFollower
 from super_node.ledger.enrollment.followers import OUTSIDE, Follower
-from super_node.ledger.enrollment.term_changes import put_first_terms, put_terms, set_terms
-from super_node.ledger.enrollment.terms import FormerOwner, Terms, audited
+from super_node.ledger.enrollment.term_changes import put_first_terms, set_terms
+from super_node.ledger.enrollment.terms import Terms, audited
 from super_node.ledger.handlers import handler
-from super_node.ledger.measurement import push_commands
+from super_node.ledger.measurement import first_reports, push_commands
 from super_node.ledger.measurement.check_parser import parse_change
 from super_node.ledger.measurement.check_types import Check, Endpoint
 from super_node.ledger.measurement.interruptions import health_since
@@ -35,13 +33,10 @@ from super_node.ledger.measurement.uptime import HEALTH_BY_NUMBER, MAINTENANCE, 
 from super_node.ledger.measurement.why import Why
 from super_node.ledger.money import booking
 from super_node.ledger.notification.addressed import notify_owner
-from super_node.ledger.notification.notice_commands import remove_address
 from super_node.ledger.notification.notice_kinds import NoticeKind
 from super_node.ledger.state import Context, Ledger
 from super_node.runtime.rules import NEWEST, Rules
 
-MAX_TRANSFERS = 1000  # of one follower
-FORMER_OWNERS_WINDOW = "announced by the former owner"
 FOLLOWERS_A_PAGE = 500
 _MAX_EXAMINED = 10_000
 _FLAGS = ("enroll", "keepsecrets")
@@ -97,10 +92,10 @@ def change_follower(ledger: Ledger, context: Context, follower_id: ServiceId, *r
     enroll = "enroll" in settings.options
 
     before = ledger.terms.of(follower_id)
-    has_had_owner = bool(before.owner or before.former_owners)
-    is_transfer = has_had_owner and changes.get("owner", before.owner) != before.owner
-    if is_transfer and len(before.former_owners) >= MAX_TRANSFERS:
-        raise RefusedError(f"ERR {follower_id} has been transferred {MAX_TRANSFERS} times: enroll a new id")
+    owner = changes.get("owner", before.owner)
+    is_transfer = transfers.is_transfer(before, owner)
+    if is_transfer:
+        transfers.require_room(before)
 
     if enroll and follower_id not in ledger.followers.by_id:
         put_first_terms(ledger, context, admission.admit_checked(ledger, context, follower_id), **changes)
@@ -109,21 +104,14 @@ def change_follower(ledger: Ledger, context: Context, follower_id: ServiceId, *r
         return OK
 
     follower = ledger.known(follower_id)
-    is_return = enroll and ledger.timesheet_of(follower).retired
+    timesheet = ledger.timesheet_of(follower)
+    is_return = enroll and timesheet.retired
     if enroll:
         admission.admit_checked(ledger, context, follower_id)
-    if is_transfer:
-        notify_owner(ledger, context, NoticeKind.TRANSFERRED, follower_id)
-        put_terms(ledger, context, follower, former_owners=_with_former(ledger, context, follower, before))
-        if context.rules >= Rules.OWN_POINTS:
-            _remove_private_details(ledger, context, follower)
-        push_commands.end_token(ledger, context, follower)
-        if context.rules >= Rules.SOLD_LOGINS:
-            ledger.events.transferred.append(follower_id)
 
     # The owner comes first: the former owner may read the audit entries up to the transfer.
-    if "owner" in changes:
-        set_terms(ledger, context, follower, owner=changes.pop("owner"))
+    if owner != before.owner:
+        transfers.change_owner(ledger, context, follower, owner)
     set_terms(ledger, context, follower, **changes)
 
     if is_transfer:
@@ -135,21 +123,18 @@ def change_follower(ledger: Ledger, context: Context, follower_id: ServiceId, *r
 
     if context.act_kind == ActKind.UNDO and (is_return or is_transfer):
         push_commands.restore_token(ledger, context, follower)
-        if is_return:  # a program that was refused during the retirement may have exited
-            push_commands.await_new_access(ledger, context, follower)
+        if is_return:
+            _await_reports(ledger, context, follower, retired_at=timesheet.until)
     return OK
 
 
-def _remove_private_details(ledger: Ledger, context: Context, follower: Follower) -> None:
-    """Before a transfer: remove the notification address, and the reasons of current and future windows.
-    The audit trail keeps those reasons."""
-    remove_address(ledger, context, follower.id)
-
-    windows = []
-    for window in ledger.terms.of(follower.id).away:
-        reason = FORMER_OWNERS_WINDOW if window.until > context.at_ms else window.reason
-        windows.append(msgspec.structs.replace(window, reason=reason))
-    put_terms(ledger, context, follower, away=tuple(windows))
+def _await_reports(ledger: Ledger, context: Context, follower: Follower, retired_at: int) -> None:
+    """After an undone retirement: a program that was refused meanwhile may have exited."""
+    has_new_owner = ledger.terms.of(follower.id).owned_since >= retired_at
+    if has_new_owner or context.rules < Rules.AWAITED_REPORTS:
+        push_commands.await_new_access(ledger, context, follower)
+    else:
+        first_reports.await_report(ledger, context, follower)
 
 
 def _changes(
@@ -171,6 +156,8 @@ def _changes(
 
     if len(settings.check) == 1 and settings.check[0].upper() in (b"OFF", b""):
         changes["check"] = None
+    elif _names_former_check(context, settings.check):
+        changes["check"] = _former_check(ledger, context, follower_id, settings.check[1])
     elif settings.check:
         check, keeping = settings.parse_check(context.rules)
         before = ledger.terms.of(follower_id).check
@@ -179,24 +166,18 @@ def _changes(
     return changes
 
 
-def _with_former(
-    ledger: Ledger, context: Context, follower: Follower, terms: Terms
-) -> tuple[FormerOwner, ...]:
-    """Count the follower's time up to this moment, and return its former owners with the current one."""
-    timekeeping.count_until_now(ledger, context, follower)
-    timekeeping.note_change(ledger, context, follower)
+def _names_former_check(context: Context, check: Arguments) -> bool:
+    """Whether the arguments of CHECK are BEFORE and the serial number of an audit entry."""
+    is_undo = context.act_kind == ActKind.UNDO and context.rules >= Rules.KEPT_FOR_UNDO
+    return is_undo and len(check) == 2 and check[0].upper() == b"BEFORE"
 
-    timesheet = ledger.timesheet_of(follower)
-    former = FormerOwner(
-        owner=terms.owner,
-        until=context.at_ms,
-        up_ms=timesheet.up_ms,
-        down_ms=timesheet.down_ms,
-        maintenance_ms=timesheet.maintenance_ms,
-        unmeasured_ms=timesheet.unmeasured_ms,
-        points=follower.balance + follower.claimed,
-    )
-    return (*terms.former_owners, former)
+
+def _former_check(ledger: Ledger, context: Context, follower_id: str, raw_serial: bytes) -> Check:
+    check = ledger.replaced.check_before(follower_id, context.whole(raw_serial, "the serial number"))
+    if check is None:
+        raise RefusedError(f"ERR that former check of {follower_id} is not kept: enter it again")
+    services.require_room(ledger, follower_id)
+    return check
 
 
 @_admin(
@@ -223,7 +204,10 @@ def list_fleet(ledger: Ledger, context: Context, cursor: Cursor = 0) -> FleetLis
                 break
 
     return FleetListPage(
-        cursor=cursor if cursor < len(followers) else None, followers=rows, max_weight=services.MAX_WEIGHT
+        cursor=cursor if cursor < len(followers) else None,
+        followers=rows,
+        max_weight=services.MAX_WEIGHT,
+        rules=context.rules,
     )
 
 

@@ -3,14 +3,19 @@
 from __future__ import annotations
 
 from super_node.ledger.enrollment.tenure_spans import ALWAYS, Tenure
+from super_node.ledger.money.corrected_figures import first_owner
 from super_node.ledger.state import Context, Ledger
 from super_node.runtime.rules import Rules
 
 
 def tenure_of(ledger: Ledger, follower_id: str, owner: str) -> Tenure:
     """Return an owner's tenure, with the time that corrections have given to that owner."""
-    tenure = Tenure.of(ledger.terms.of(follower_id), owner)
+    terms = ledger.terms.of(follower_id)
+    tenure = Tenure.of(terms, owner)
     corrected: list[tuple[int, int]] = []
+    first = first_owner(terms, ledger.corrections.of(follower_id))
+    if first.since and first.owner == owner:
+        corrected.append((0, first.since))
     for correction in ledger.corrections.of(follower_id):
         if correction.values and correction.values.owner == owner:
             corrected += correction.in_force

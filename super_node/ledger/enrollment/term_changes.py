@@ -7,9 +7,11 @@ from typing import Any
 import msgspec
 
 from super_node.ledger import timekeeping
-from super_node.ledger.enrollment.audit_actions import AuditAction
+from super_node.ledger.enrollment.audit_actions import ActKind, AuditAction
 from super_node.ledger.enrollment.followers import Follower
-from super_node.ledger.enrollment.terms import Terms, audited
+from super_node.ledger.enrollment.replaced import FormerCheck
+from super_node.ledger.enrollment.terms import Terms, audited, hides_a_part
+from super_node.ledger.measurement.check_types import Check
 from super_node.ledger.money import cuts
 from super_node.ledger.state import Context, Ledger
 from super_node.runtime.rules import Rules
@@ -25,8 +27,17 @@ def set_terms(ledger: Ledger, context: Context, follower: Follower, **changes: A
             old = audited(old_value) or unset
             new = audited(new_value) or unset
             ledger.audit(context, AuditAction(field), old, new, follower=follower.id)
+            if field == "check" and old_value:
+                _keep_for_undo(ledger, context, follower, old_value)
 
     put_terms(ledger, context, follower, **changes)
+
+
+def _keep_for_undo(ledger: Ledger, context: Context, follower: Follower, check: Check) -> None:
+    """Keep the check that a sheet or a form has just replaced, unless the audit entry has all of it."""
+    is_undoable = context.act_kind in (ActKind.SHEET, ActKind.FORM)
+    if is_undoable and context.rules >= Rules.KEPT_FOR_UNDO and hides_a_part(audited(check)):
+        ledger.replaced.keep_check(follower.id, FormerCheck(ledger.audit_trail.newest, check))
 
 
 def put_first_terms(ledger: Ledger, context: Context, follower: Follower, **fields: Any) -> None:

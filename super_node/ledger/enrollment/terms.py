@@ -145,10 +145,25 @@ def audited(value: Any) -> Any:
     that may hold a key."""
     if not isinstance(value, Check):
         return value or None
-    shown = _those_set(without_private(value.shown(Rules.CHECK_TYPES)))
-    if value.also:
+    return audited_check(value.shown(Rules.CHECK_TYPES), value.secrets_index)
+
+
+def audited_check(fields: dict[str, Any], secrets_index: int) -> dict[str, Any]:
+    """Return the result of Check.shown as the audit trail keeps it."""
+    shown = _those_set(without_private(fields))
+    if "also" in shown:
         shown["also"] = list(map(_those_set, shown["also"]))
-    return shown | ({"secrets_index": value.secrets_index} if value.secrets_index else {})
+    return shown | ({"secrets_index": secrets_index} if secrets_index else {})
+
+
+def hides_a_part(shown: dict[str, Any]) -> bool:
+    """Whether the audit trail lacks a secret, a query or a body of a check. shown: from `audited`."""
+    if "secrets_index" in shown:
+        return True
+    for endpoint in (shown, *shown.get("also", ())):
+        if endpoint["url"].endswith("?…") or "body" in endpoint or "send" in endpoint:
+            return True
+    return False
 
 
 def _those_set(fields: dict[str, Any]) -> dict[str, Any]:

@@ -45,7 +45,8 @@ class Explainer:
 
         place = self._places.get(name)
         if place is None:
-            if name in self._ledger.lockouts and self._decided.outcomes[name] == EXCUSED:
+            is_awaited = name in self._ledger.lockouts or name in self._ledger.awaited
+            if is_awaited and self._decided.outcomes[name] == EXCUSED:
                 return {}
             return None if terms.check is None else {}
         begin = place * self._size

@@ -137,19 +137,9 @@ def keep_for_undo(ledger: Ledger, context: Context, follower: Follower) -> None:
 def restore_token(ledger: Ledger, context: Context, follower: Follower) -> None:
     """In an undo: accept an ended token again, if the follower is enrolled and has that token's owner."""
     name = follower.id
-    ended = ledger.pushes.ended.get(name)
-    if ended is None or ended.owner != ledger.terms.of(name).owner or ledger.timesheet_of(follower).retired:
-        return
-    if ended.job.key in ledger.pushes.by_key:  # it was given to another follower
-        return
-
-    job = copy(ended.job)
-    job.issued_at = context.at_ms
-    job.steady_from = 0
-    job.waits_until = max(job.waits_until, context.at_ms + job.valid_ms)  # its pushes were refused
-    if job.former_url not in ledger.pushes.former_urls:
-        job.former_url = ""
-    _put(ledger, context, follower, job, TokenChange.RESTORED)
+    is_enrolled = not ledger.timesheet_of(follower).retired
+    if is_enrolled and ledger.pushes.can_restore(name, ledger.terms.of(name).owner):
+        _put(ledger, context, follower, ledger.pushes.restored_job(name, context.at_ms), TokenChange.RESTORED)
 
 
 def await_new_access(ledger: Ledger, context: Context, follower: Follower) -> None:

@@ -17,11 +17,13 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterable, Mapping
+from copy import copy
 from enum import StrEnum
 from typing import Annotated, Any
 
 import msgspec
 
+from super_node.ledger.enrollment.audit import AuditEntry
 from super_node.ledger.enrollment.followers import EXCUSED, HIT, MISSED
 from super_node.ledger.enrollment.terms import AllTerms
 from super_node.ledger.measurement.push_urls import KEPT_MS, FormerUrl, host_of, url_in
@@ -161,6 +163,21 @@ class Pushes:
             if job.key:
                 self.by_key[job.key] = name
                 self.ended.pop(name, None)
+
+    def can_restore(self, name: str, owner: str) -> bool:
+        """Whether a follower has an ended token of this owner, which was not given to another follower."""
+        ended = self.ended.get(name)
+        return ended is not None and ended.owner == owner and ended.job.key not in self.by_key
+
+    def restored_job(self, name: str, at_ms: int) -> Job:
+        """Return the job of a follower's ended token, as it continues at this moment."""
+        job = copy(self.ended[name].job)
+        job.issued_at = at_ms
+        job.steady_from = 0
+        job.waits_until = max(job.waits_until, at_ms + job.valid_ms)  # its pushes were refused
+        if job.former_url not in self.former_urls:
+            job.former_url = ""
+        return job
 
     def interrupt(self, at_ms: int) -> None:
         """Note that the cluster may have lost pushes until this moment."""
@@ -370,14 +387,23 @@ class Pushes:
             pushed_at=job.pushed_at,
         )
 
-    def recover(self, name: str, audited: bytes) -> None:
+    def recover(self, name: str, entry: AuditEntry) -> None:
         """Repeat a change from after a backup. The audit trail has no hashes, so a new token is lost."""
-        settings = msgspec.json.decode(audited)
+        settings = msgspec.json.decode(entry.new)
+        change = settings["token"] if settings else TokenChange.ENDED
+        job = self.jobs.get(name)
+        if change == TokenChange.NEW:
+            self.ended.pop(name, None)
+        elif change == TokenChange.ENDED and job and job.key:
+            self.ended[name] = EndedToken(entry.owner or "", job)
+
         if settings is None:
             self.put(name, None)
-        elif settings["token"] == TokenChange.KEPT and (job := self.jobs.get(name)):
+        elif change == TokenChange.KEPT and job:
             job.every_s = settings["every_s"]
             job.grace_s = settings["grace_s"]
+        elif change == TokenChange.RESTORED and self.can_restore(name, entry.owner or ""):
+            self.put(name, self.restored_job(name, entry.at))
         else:
             self.put(name, Job(settings["every_s"], settings["grace_s"]))
 

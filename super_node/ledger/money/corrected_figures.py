@@ -14,11 +14,12 @@ from collections import defaultdict
 from collections.abc import Iterable, Sequence
 from fractions import Fraction
 from itertools import accumulate, pairwise
-from typing import Any, Literal
+from typing import Any, Literal, NamedTuple
 
 import msgspec
 from msgspec.structs import replace
 
+from super_node.ledger.enrollment.terms import Terms
 from super_node.ledger.field_types import MAX_LONG, Spans
 from super_node.ledger.measurement.uptime import overlap_ms
 from super_node.ledger.money.corrections import CorrectedValues, Correction, PayTerms
@@ -141,6 +142,26 @@ def value_with(
             if corrected_value is not None:
                 value = corrected_value
     return value
+
+
+class FirstOwner(NamedTuple):
+    """A follower's first owner who was not undone, or "". since: 0 unless earlier owners were undone."""
+
+    owner: str
+    since: int
+
+
+def first_owner(terms: Terms, records: Sequence[Correction]) -> FirstOwner:
+    """Return the owner who also gets a follower's time from before it had an owner."""
+    if not any(record.values and record.values.owner == "" for record in records):  # nearly always
+        return FirstOwner(terms.owner_at(0), 0)
+
+    since = 0
+    for former in terms.former_owners:
+        if owner := value_with(records, "owner", former.owner, former.until - 1):
+            return FirstOwner(owner, since)
+        since = former.until
+    return FirstOwner(value_with(records, "owner", terms.owner, since), since)
 
 
 def by_precedence(records: Iterable[Correction]) -> list[Correction]:

@@ -24,7 +24,7 @@ from super_node.ledger.enrollment.followers import Follower
 from super_node.ledger.enrollment.services import MAX_WEIGHT
 from super_node.ledger.enrollment.terms import Terms
 from super_node.ledger.handlers import handler
-from super_node.ledger.money import cuts, group_excuses, heirs
+from super_node.ledger.money import booking, cuts, group_excuses, heirs
 from super_node.ledger.money.corrected_figures import corrected, divided, position_at
 from super_node.ledger.money.corrections import (
     MAX_KEPT,
@@ -101,6 +101,8 @@ def correct(
     ledger.corrections.add(follower.id, correction, ledger.periods)
     ledger.audit(context, AuditAction.CORRECT, None, correction, follower=follower.id)
     heirs.move_to_heirs(ledger, context, follower.id, heir_changes, reason)
+    if values.owner == "" and heir_changes:  # the follower may have got another owner since
+        booking.owner_named(ledger, context, follower.id)
     return OK
 
 
@@ -185,7 +187,7 @@ def _new_correction(
     values = CorrectedValues(
         weight=context.whole(options["weight"], "weight", 0, MAX_WEIGHT) if "weight" in options else None,
         group=arguments.label(options["group"], "the group") if "group" in options else None,
-        owner=owner_commands.known_owner(ledger, options["owner"]) if "owner" in options else None,
+        owner=_owner(ledger, context, options),
         enrolled="enrolled" in options,
     )
     if values == CorrectedValues():
@@ -208,6 +210,15 @@ def _new_correction(
         is_undo="undo" in options,
     )
     return correction, ends_at is None
+
+
+def _owner(ledger: Ledger, context: Context, options: Mapping[str, bytes]) -> str | None:
+    """Return the value of OWNER. Only an undo can leave a follower without an owner."""
+    if "owner" not in options:
+        return None
+    if not options["owner"] and "undo" in options and context.rules >= Rules.UNDONE_OWNERS:
+        return ""
+    return owner_commands.known_owner(ledger, options["owner"])
 
 
 def _span(context: Context, period: Period, options: Mapping[str, bytes]) -> tuple[int, int | None]:

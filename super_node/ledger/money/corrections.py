@@ -53,7 +53,7 @@ class CorrectedValues(msgspec.Struct, frozen=True, gc=False, omit_defaults=True)
         if self.group is not None:
             phrases.append(f"group {self.group}" if self.group else "no group")
         if self.owner is not None:
-            phrases.append(f"owner {name_of(self.owner)}")
+            phrases.append(f"owner {name_of(self.owner)}" if self.owner else "no owner")
         if self.enrolled:
             phrases.append("not retired")
         return ", ".join(phrases)

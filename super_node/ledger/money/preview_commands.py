@@ -38,6 +38,13 @@ _Corrections = Annotated[list[_Command], Meta(max_length=MAX_PREVIEWED)]
 _read = partial(handler, kind=READ, as_json=True, slow=True, nested=False)
 
 
+def _may_undo_latest(command: Arguments, context: Context) -> bool:
+    """The undo of a first owner begins before the change, and so does not show when that was."""
+    if not is_undo(command):
+        return False
+    return command[7:8] == [b"%d" % context.at_ms] or command[-2:] == [b"OWNER", b""]
+
+
 class _Comparison:
     """Some followers without and with some commands. The constructor raises RefusedError."""
 
@@ -45,7 +52,7 @@ class _Comparison:
         self, ledger: Ledger, context: Context, names: Sequence[str], commands: Sequence[Arguments]
     ) -> None:
         # A read has the time of the latest entry, which may be the very change that is to be undone.
-        if any(is_undo(command) and command[7:8] == [b"%d" % context.at_ms] for command in commands):
+        if any(_may_undo_latest(command, context) for command in commands):
             context = replace(context, at_ms=context.at_ms + 1)
 
         self._rules = context.rules

@@ -11,7 +11,7 @@ from msgspec.structs import replace
 
 from super_node.ledger.enrollment.followers import OUTSIDE, Follower
 from super_node.ledger.measurement.uptime import Outage
-from super_node.ledger.money.corrected_figures import Bonus, added_points, corrected
+from super_node.ledger.money.corrected_figures import Bonus, added_points, corrected, first_owner
 from super_node.ledger.money.corrections import Correction
 from super_node.ledger.money.payments import MAX_NOTE, Share
 from super_node.ledger.money.periods import Period
@@ -55,6 +55,7 @@ class ShareInputs(Struct, frozen=True, gc=False):
     measured: PeriodFigures
     corrections: tuple[Correction, ...]
     group: str
+    first_owner: str
 
 
 class PeriodReader:
@@ -73,7 +74,18 @@ class PeriodReader:
         """Return a follower's figures with its corrections."""
         figures = self.measured(follower)
         corrections = self._ledger.corrections.of(follower.id)
-        return corrected(figures, self.period, corrections) if corrections else figures
+        return self._corrected(follower, figures, corrections) if corrections else figures
+
+    def _corrected(
+        self, follower: Follower, measured: PeriodFigures, corrections: Sequence[Correction]
+    ) -> PeriodFigures:
+        """After an undone first owner, the next owner gets the earlier time as a first owner does."""
+        figures = corrected(measured, self.period, corrections)
+        first = first_owner(self._ledger.terms.of(follower.id), corrections)
+        for part in figures.parts:
+            if not part.owner and part.until <= first.since:
+                part.owner = first.owner
+        return figures
 
     def measured(self, follower: Follower) -> PeriodFigures:
         """Return a follower's uncorrected figures, with the time that is counted but not cut yet."""
@@ -93,7 +105,9 @@ class PeriodReader:
     def inputs(self, follower: Follower) -> ShareInputs:
         """Return what a follower's shares are computed from."""
         corrections = self._ledger.corrections.of(follower.id)
-        return ShareInputs(self.measured(follower), corrections, self._ledger.terms.of(follower.id).group)
+        terms = self._ledger.terms.of(follower.id)
+        first = first_owner(terms, corrections).owner if corrections else ""  # else `measured` shows it
+        return ShareInputs(self.measured(follower), corrections, terms.group, first)
 
     def payable_points(self, follower: Follower, figures: PeriodFigures) -> int:
         """Return the points that the period's payout has claimed, or would claim.
@@ -155,7 +169,7 @@ class PeriodReader:
         if not any(record.values or record.points for record in corrections):  # the tally has the excuses
             return self.shares_of(follower, _without_empty_parts(measured), full=full)
 
-        figures = corrected(measured, self.period, corrections)
+        figures = self._corrected(follower, measured, corrections)
         bonuses = bonuses_in(self._ledger, follower.id, self.period, self._rules)
         added = added_points(measured, figures, corrections, bonuses)
         note = _note([correction for correction in corrections if correction.corrects(self.period)])

@@ -15,10 +15,9 @@ from msgspec.structs import replace
 from super_node.commands import OK, RefusedError, Reply
 from super_node.ledger import arguments
 from super_node.ledger.arguments import Reason
-from super_node.ledger.enrollment import admission, request_commands
+from super_node.ledger.enrollment import admission, request_commands, transfers
 from super_node.ledger.enrollment.audit_actions import AuditAction
 from super_node.ledger.enrollment.followers import OUTSIDE, Follower
-from super_node.ledger.enrollment.roster import MAX_TRANSFERS
 from super_node.ledger.field_types import LAST_MS, MAX_LONG, Spans
 from super_node.ledger.measurement.uptime import without
 from super_node.ledger.money import booking, cuts, excuse_commands, group_excuses, heirs
@@ -266,8 +265,7 @@ def _require_revertible(ledger: Ledger, context: Context, follower: Follower, re
         raise RefusedError("BUSY the running period is not planned yet: try again")
 
     terms = ledger.terms.of(follower.id)
-    if len(terms.former_owners) >= MAX_TRANSFERS:
-        raise RefusedError(f"ERR {follower.id} has been transferred {MAX_TRANSFERS} times: enroll a new id")
+    transfers.require_room(terms)
 
     if heir := record.heir:
         booking.require_current(ledger)

@@ -110,13 +110,17 @@ def _parse_address(raw: bytes) -> str:
 
 def _set_address(ledger: Ledger, context: Context, follower_id: str, address: str, *, daily: bool) -> None:
     addresses = ledger.notices.addresses
-    before = addresses.get(follower_id)
-    if before is None and len(addresses) >= MAX_ADDRESSES:
+    if follower_id not in addresses and len(addresses) >= MAX_ADDRESSES:
         raise RefusedError(f"ERR {MAX_ADDRESSES} followers have an address: write more into notify's file")
 
-    after = (address, daily)
+    put_address(ledger, context, follower_id, (address, daily))
+
+
+def put_address(ledger: Ledger, context: Context, follower_id: str, after: tuple[str, bool]) -> None:
+    """Set the address of FOLLOWER NOTIFY, and whether it gets a daily summary."""
+    before = ledger.notices.addresses.get(follower_id)
     if after != before:
-        addresses[follower_id] = after
+        ledger.notices.addresses[follower_id] = after
         ledger.audit(context, AuditAction.NOTIFY, _audited(before), _audited(after), follower=follower_id)
 
 

@@ -9,7 +9,7 @@ from typing import NamedTuple
 from super_node.ledger import arguments
 from super_node.ledger.enrollment.followers import EXCUSED, HIT, MEMBER, MISSED
 from super_node.ledger.enrollment.terms import Terms
-from super_node.ledger.measurement import counting, lockouts, push_commands, pushes, unmeasured
+from super_node.ledger.measurement import counting, first_reports, lockouts, push_commands, pushes, unmeasured
 from super_node.ledger.measurement.findings import Findings
 from super_node.ledger.measurement.intervals import ClosedInterval, Decided, OpenInterval, Verdict
 from super_node.ledger.measurement.uptime_replies import PushState
@@ -81,6 +81,7 @@ def decide_turns(
 
     excuses = _incomplete_passes(context, findings, probe_outcomes, outcomes)
     excuses |= _failures_in_windows(ledger, context, interval, findings, outcomes, in_maintenance)
+    excuses |= first_reports.close_turns(ledger, interval, outcomes)
     outcomes |= dict.fromkeys(excuses, EXCUSED)
 
     # A banned service is still measured, but it neither earns nor loses points.

@@ -20,6 +20,7 @@ from super_node.operations.fleet.plan import SAME_TERMS, ChangeAction, FleetChan
 from super_node.operations.fleet.regrouping import lost_maintenance
 from super_node.operations.fleet.roster import Roster
 from super_node.operations.fleet.sheet import SheetProblem
+from super_node.operations.fleet.undo_outlook import not_undoable
 from super_node.operations.outdated_files import outdated_file_warnings
 from super_node.operations.payouts.statement_facts import read_audit
 from super_node.raft.formatting import counted
@@ -44,6 +45,7 @@ def add_previews(
     groups = {change.id: change.terms.group for change in plan.changes if change.terms != SAME_TERMS}
     _warn(plan, lost_maintenance(cluster, roster, groups))
     warn_of_outdated_files(cluster, plan)
+    plan.not_undoable = not_undoable(plan, roster)
 
     corrected = {}
     if correction:

@@ -77,6 +77,7 @@ class FleetPlan(msgspec.Struct):
     name_changes: list[NameChange] = []  # with or without an answer
     shared: list[SharedDetail] = []  # likewise
     previews: list[Preview] = []  # see pay_changes.py
+    not_undoable: list[str] = []  # see undo_outlook.py
     is_priced: bool = False  # so empty `previews` mean that no amount changes
 
     def digest(self) -> str:

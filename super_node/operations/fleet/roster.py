@@ -14,6 +14,7 @@ from super_node.ledger.enrollment.owner_replies import ListedOwner
 from super_node.ledger.measurement.uptime_replies import ServiceHealth
 from super_node.ledger_client import LedgerClient
 from super_node.runtime.asking import Asker, ClusterError
+from super_node.runtime.rules import NEWEST
 from super_node.runtime.wording import worded
 
 RETRY_S = 15.0  # for each command: enough for an election
@@ -28,6 +29,7 @@ class Roster(msgspec.Struct):
 
     followers: dict[str, ListedFollower] = {}
     owners: dict[str, ListedOwner] = {}
+    rules: int = NEWEST  # see FleetListPage
 
     def follower(self, name: str) -> ListedFollower:
         """Return the follower with this id or name; an enrolled one comes first. Raises NotFoundError."""
@@ -101,6 +103,7 @@ def read_roster(cluster: Asker, advance: Callable[[int], None] = lambda _count: 
     roster = Roster()
     for fleet_page in client.fleet.list_pages():
         roster.followers.update((follower.id, follower) for follower in fleet_page.followers)
+        roster.rules = fleet_page.rules
         advance(len(fleet_page.followers))
 
     # The owners are read second, so that every follower's owner is included.

@@ -97,11 +97,12 @@ def _take_audit_trail(ledger: Ledger, later: LaterRows) -> None:
 
 def _take_pushes(ledger: Ledger, later: LaterRows) -> None:
     """The database may have a transfer or a retirement, but not yet its entries in the audit trail."""
-    ledger.pushes.ended.clear()  # the audit trail does not show that an ended token was revoked
     for entry in later.audit:
         if entry.action == AuditAction.PUSH and entry.follower and entry.follower in ledger.followers.by_id:
-            ledger.pushes.recover(entry.follower, entry.new)
+            ledger.pushes.recover(entry.follower, entry)
         repeat_url_change(ledger, entry)
+    ledger.pushes.ended.clear()  # the audit trail does not show that an ended token was revoked
+    ledger.replaced.tenures.clear()  # likewise for an access file
 
     for name, job in list(ledger.pushes.jobs.items()):
         if ledger.timesheet_of(ledger.known(name)).retired:

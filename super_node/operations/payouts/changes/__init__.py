@@ -157,7 +157,7 @@ def _rows(baseline: Baseline, changes: Sequence[Change]) -> list[Row]:
 def _needs_attention(scope: Scope, change: Change) -> bool:
     """Whether a change is a concern of its own. A rest was one in the previous review."""
     if change.code == ConcernCode.PAYEE:
-        return change.owners[0] in scope.unsent
+        return change.owners[0] in scope.unsent and not change.is_routine
     return not (change.is_rest or change.is_routine or change.code in _HAVE_CONCERNS)
 
 

@@ -4,7 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from super_node.ledger.enrollment.audit_actions import AuditAction
+from msgspec.structs import replace
+
+from super_node.ledger.enrollment.audit_actions import ActKind, AuditAction
 from super_node.ledger.enrollment.fleet_replies import ListedAuditEntry
 from super_node.ledger.money.journal import as_decimal, decimals_of, exact, is_zero
 from super_node.ledger.money.payments import Payment
@@ -33,7 +35,7 @@ def of_accounts(baseline: Baseline) -> Changes:
         if (before or "") != payment.account:
             changes.rows.append(_other_account(payment, before, entries))
         elif _is_reverted(recent := [entry for entry in entries if entry.at >= since]):
-            changes.cancelled.append(_row(payment, f"account of {payment.name} changed", "0", recent))
+            changes.cancelled.append(_restored(payment, "account", recent))
 
         if len(all_entries) > len(entries):
             _add_names(changes, payment, [entry for entry in all_entries if entry.at >= since])
@@ -45,7 +47,7 @@ def _add_names(changes: Changes, payment: Payment, entries: Sequence[ListedAudit
     for action, field in ((AuditAction.OWNER_HOLDER, "account holder"), (AuditAction.OWNER_NAME, "name")):
         steps = [entry for entry in entries if entry.action == action and (entry.old or entry.new)]
         if _is_reverted(steps):
-            changes.cancelled.append(_row(payment, f"{field} of {payment.name} changed", "0", steps))
+            changes.cancelled.append(_restored(payment, field, steps))
         elif steps:
             summary = f"{field} of {payment.name}: {steps[-1].new or 'none'}, was {steps[0].old or 'none'}"
             changes.rows.append(_row(payment, summary, payment.amount, steps))
@@ -67,6 +69,13 @@ def _previous_accounts(baseline: Baseline) -> dict[str, str]:
 
 def _is_reverted(entries: Sequence[ListedAuditEntry]) -> bool:
     return len(entries) > 1 and entries[0].old == entries[-1].new
+
+
+def _restored(payment: Payment, field: str, entries: Sequence[ListedAuditEntry]) -> Change:
+    """Return the row of a value that is as before. If undos alone have restored it, it needs no attention."""
+    undos = [entry for entry in entries if entry.act_kind == ActKind.UNDO]
+    row = _row(payment, f"{field} of {payment.name} is as before", "0", entries)
+    return replace(row, is_routine=2 * len(undos) == len(entries))
 
 
 def _other_account(payment: Payment, before: str | None, entries: Sequence[ListedAuditEntry]) -> Change:

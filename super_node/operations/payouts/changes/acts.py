@@ -154,7 +154,11 @@ class _Acts:
         return Row(whole, parts, sheet=act.sheet)
 
     def _sum(self, parts: Sequence[Change]) -> str:
-        return as_decimal(sum(abs(exact(part.amount)) for part in parts), self._plan.decimals)
+        """Each change of an owner's payment details has that owner's whole payment, which counts once."""
+        amounts = {}
+        for part in sorted(parts, key=lambda part: part.size):
+            amounts[part.service, *part.owners] = abs(exact(part.amount))
+        return as_decimal(sum(amounts.values()), self._plan.decimals)
 
     def _effect(self, parts: Sequence[Change], record_id: str) -> tuple[str, str]:
         """Return the effect of these changes together, and an addition to the text if something hides it."""

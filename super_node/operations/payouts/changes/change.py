@@ -50,7 +50,7 @@ class Change(msgspec.Struct, frozen=True, gc=False):
     authors: Sequence[Author] = ()
     serial: int = 0
     is_rest: bool = False  # of a change within the previous period, which that period's review has shown
-    is_routine: bool = False  # short maintenance, a booking of the bank, or the end of an override
+    is_routine: bool = False  # short maintenance, a bank's booking, an override's end, or an undone account
     is_whole_pay: bool = False  # the amount is no effect, but all the pay that depends on the change
 
     @property

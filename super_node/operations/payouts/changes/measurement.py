@@ -11,7 +11,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from itertools import groupby
 from typing import Any
 
-from super_node.ledger.enrollment.audit_actions import AuditAction
+from super_node.ledger.enrollment.audit_actions import ActKind, AuditAction
 from super_node.ledger.enrollment.fleet_replies import ListedAuditEntry
 from super_node.ledger.measurement.pushes import TokenChange
 from super_node.ledger.money.journal import as_decimal, exact
@@ -134,8 +134,11 @@ def _without_setup(baseline: Baseline, entries: _Entries, period: ListedPeriod, 
 def _is_set_back(entries: _Entries) -> bool:
     if not entries or any(entry.action != AuditAction.CHECK for entry in entries):
         return False
+    if len(entries) < 2 or entries[0].old != entries[-1].new:
+        return False
     # A hidden part may differ although both versions read the same.
-    return len(entries) > 1 and entries[0].old == entries[-1].new and "…" not in str(entries[0].old)
+    is_undone = len(entries) == 2 and entries[-1].act_kind == ActKind.UNDO
+    return is_undone or "…" not in str(entries[0].old)
 
 
 def _in_words(entries: _Entries) -> Iterator[str]:

@@ -255,13 +255,13 @@ class Ledger:
             act=context.act,
             act_kind=context.act_kind,
         )
-        self.add_audit_entry(entry)
+        self.add_audit_entry(entry, context.rules)
         self.for_mongodb(entry)
 
-    def add_audit_entry(self, entry: AuditEntry) -> None:
+    def add_audit_entry(self, entry: AuditEntry, rules: int) -> None:
         """Append a new or restored entry to the audit trail, and update the state that follows the trail."""
         self.audit_trail.add(entry)
-        self.edits.note(entry)
+        self.edits.note(entry, rules)
         self.announcements.note(entry)
 
     def for_mongodb(self, row: Row) -> None:

@@ -562,6 +562,8 @@ def activate_rules(machine: Machine, version: int) -> None:
         machine.ledger.keeps_titles_of_0_11 = True
     if before < Rules.ONLY_OWN_IDS <= version:
         own_ids.switch(machine.ledger, machine.context().at_ms)
+    if before < Rules.OUTSIDE_EDITS <= version:
+        machine.ledger.edits.catch_up(machine.ledger.audit_trail.entries)
 
 
 @command(

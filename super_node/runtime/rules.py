@@ -188,9 +188,9 @@ class Rules(IntEnum):
     ALL_NOTICE_KINDS = 14  # a notice is kept whichever release has sent the last notices
     SHORTEST_PERIOD = 14  # a first period that was planned in its last millisecond ends like any other
 
-    OUTSIDE_EDITS = 15  # the ledger records every value that was last set outside a sheet
     FINDING_DETAILS = 15  # a finding says what a redirect has withheld, and which certificate expires when
     OWN_CERTIFICATES = 15  # each certificate of a service has its own notices
+    OUTSIDE_EDITS = 15  # the ledger records the values that commands have set, and an owner's former accounts
 
     KEPT_FOR_UNDO = 15  # an undo restores a check's secrets, and the access and address that a transfer ends
     UNDONE_OWNERS = 15  # an undo can leave a service without an owner

@@ -16,9 +16,10 @@ from super_node.cli.gc_pause import gc_paused
 from super_node.cli.options import add_encoding, add_json
 from super_node.cli.output import ended_by_sigterm, failed, print_json, step_bar
 from super_node.operations.corrections import CorrectionRequest
+from super_node.operations.fleet.accidents import CONFIRMABLE
+from super_node.operations.fleet.answers import SheetAnswers
 from super_node.operations.fleet.apply import PartlyAppliedError, apply_sheet, plan_sheet
-from super_node.operations.fleet.browser_conflicts import Overwrite
-from super_node.operations.fleet.handover import OwnerAnswers
+from super_node.operations.fleet.conflicts import Overwrite
 from super_node.operations.fleet.plan import FleetPlan
 from super_node.operations.fleet.roster import RETRY_S
 from super_node.operations.fleet.sheet import FleetSheet, SheetError, parse_factor, read_sheet
@@ -62,15 +63,23 @@ def add_options(parser: argparse.ArgumentParser) -> None:
     for option, meaning in (
         ("--renamed-to", "this is the new name of the owner whom it replaces, who keeps all pay"),
         ("--sold-to", "this new owner has bought the services of the owner whom it replaces"),
-        ("--allow-shared", "this owner may get another owner's account, or the seller's other details"),
+        ("--allow-shared", "this owner may get another owner's account or other details"),
     ):
         parser.add_argument(
             option, action="append", default=[], metavar="OWNER", help=f"{meaning} (repeatable)"
         )
     parser.add_argument(
+        "--confirm",
+        action="append",
+        default=[],
+        choices=CONFIRMABLE,
+        help="cells of this column are emptied, or moved to other rows, on purpose (repeatable)",
+    )
+    parser.add_argument(
         "--browser-changes",
         choices=("keep", "overwrite"),
-        help="what to do where the file differs from a value that was set in the browser (default: an error)",
+        help="what to do where the file would take back a change that was made elsewhere, such as in the "
+        "browser or by a command (default: an error)",
     )
     parser.add_argument(
         "--from-period",
@@ -214,8 +223,8 @@ def _correction(options: argparse.Namespace, cluster: BatchAsker) -> CorrectionR
     )
 
 
-def _answers(options: argparse.Namespace) -> OwnerAnswers:
-    return OwnerAnswers(options.renamed_to, options.sold_to, options.allow_shared)
+def _answers(options: argparse.Namespace) -> SheetAnswers:
+    return SheetAnswers(options.renamed_to, options.sold_to, options.allow_shared, options.confirm)
 
 
 def _overwrite(options: argparse.Namespace) -> Overwrite:

@@ -10,8 +10,8 @@ from typing import Any, TextIO
 from super_node.cli.fleet.effects import print_previews
 from super_node.ledger.enrollment.edits import EditSubject
 from super_node.ledger.enrollment.owner_fields import OwnerField
-from super_node.operations.fleet.browser_conflicts import Conflict
 from super_node.operations.fleet.check_change import COUNT
+from super_node.operations.fleet.conflicts import Conflict
 from super_node.operations.fleet.plan import ChangeAction, FleetChange, FleetPlan
 from super_node.operations.fleet.sheet import SheetProblem
 from super_node.runtime.formatting import printable, utc_minute
@@ -27,9 +27,9 @@ _TITLES: dict[tuple[EditSubject, ChangeAction], str] = {
     (EditSubject.OWNER, ChangeAction.ADD): "New owners",
     (EditSubject.FOLLOWER, ChangeAction.ADD): "New services",
     (EditSubject.OWNER, ChangeAction.CHANGE): "Changed owners",
-    (EditSubject.FOLLOWER, ChangeAction.CHANGE): "Changed services",
-    (EditSubject.FOLLOWER, ChangeAction.ENROLL): "Retired services that are enrolled again",
-    (EditSubject.FOLLOWER, ChangeAction.RETIRE): "Services to retire",
+    (EditSubject.FOLLOWER, ChangeAction.CHANGE): "! Changed services (weights, groups and checks decide pay)",
+    (EditSubject.FOLLOWER, ChangeAction.ENROLL): "! Retired services that are enrolled again",
+    (EditSubject.FOLLOWER, ChangeAction.RETIRE): "! Services to retire",
     (EditSubject.FOLLOWER, ChangeAction.REMOVE_CHECK): _LOSING_CHECKS,
 }
 _OWN_SECTIONS: dict[tuple[EditSubject, str], str] = {
@@ -44,7 +44,9 @@ _ORDER = (*_TITLES.values(), _MISSING, *_OWN_SECTIONS.values())  # what moves mo
 
 
 def print_plan(plan: FleetPlan, *, prune: bool) -> None:
-    """Print the changes in sections. On a terminal, long sections are cut, except those marked with "!"."""
+    """Print the changes in sections. "!" marks those that change an existing owner's pay or account.
+
+    On a terminal, long sections are cut, except the marked sections of a single field."""
     sections = defaultdict(list)
     for change in plan.changes:
         for title, line in _lines(change):
@@ -54,7 +56,8 @@ def print_plan(plan: FleetPlan, *, prune: bool) -> None:
     for title in filter(sections.get, _ORDER):
         lines = [f"  {each}" for each in sections[title]]
         print(f"{title}: {len(lines):,}")
-        _write(lines, sys.stdout, len(lines) if title.startswith("!") else ON_A_TERMINAL)
+        is_whole = title.startswith("!") and title in _OWN_SECTIONS.values()
+        _write(lines, sys.stdout, len(lines) if is_whole else ON_A_TERMINAL)
         print()
     if plan.not_undoable:
         print("If you undo this file later:")
@@ -88,7 +91,7 @@ def _label(name: str, its_id: str) -> str:
 
 
 def conflict_problem(conflict: Conflict, *, is_decided: bool) -> SheetProblem:
-    """Return the error or warning for a value that differs from a change in the browser."""
+    """Return the error or warning for a value that differs from a change made elsewhere."""
     steps = "; ".join(
         f"{column} {now or '(none)'}, but the file has {wanted or '(none)'}"
         for column, (now, wanted) in conflict.fields.items()
@@ -96,7 +99,7 @@ def conflict_problem(conflict: Conflict, *, is_decided: bool) -> SheetProblem:
     outcome = "Update the file, or add --browser-changes with keep or overwrite"
     if is_decided:
         outcome = f"The change is {'kept' if conflict.is_kept else 'overwritten'}"
-    who = f"{conflict.edit.user} changed {conflict.name!r} in the browser on {utc_minute(conflict.edit.at)}"
+    who = f"the user {conflict.edit.user} changed {conflict.name!r} on {utc_minute(conflict.edit.at)}"
     return SheetProblem(conflict.row, None, f"{who}: {steps}. {outcome}")
 
 

@@ -1,4 +1,4 @@
-"""The record of a value that was set in a browser form. edits.py stores it, and the lists return it."""
+"""The record of a value that was set outside a sheet. edits.py stores it, and the lists return it."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from super_node.ledger.field_types import Time
 
 
 class Edit(msgspec.Struct, frozen=True, gc=False):
-    """Who set a field in a browser, and when. former: the names or owner ids that older files may have."""
+    """Who set a field, and when. former: the names, owner ids or accounts that older files may have."""
 
     field: str
     user: str

@@ -1,11 +1,15 @@
-"""The values that were last set in a browser form, which a fleet file must not revert unnoticed.
+"""The values that were last set by a form or a command, which a fleet file must not revert unnoticed.
 
 The table follows the audit trail, so every command that audits a change is covered. Unlike the trail, it
 never drops an entry. It has at most one Edit for each field of a follower or an owner.
+
+An owner's replaced accounts are recorded too, whatever has replaced them: a file with such an account may be
+an old copy.
 """
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from enum import StrEnum
 
 import msgspec
@@ -15,6 +19,7 @@ from super_node.ledger.enrollment.audit_actions import ActKind, AuditAction
 from super_node.ledger.enrollment.edit_record import Edit
 from super_node.ledger.enrollment.owner_fields import OwnerField
 from super_node.ledger.enrollment.owners import ADDRESS_LENGTHS
+from super_node.runtime.rules import Rules
 
 
 class EditSubject(StrEnum):
@@ -28,8 +33,9 @@ class EditSubject(StrEnum):
 ENROLLED = "enrolled"
 RETIRED = "retired"
 ADDRESS = "address"
+FORMER_ACCOUNTS = "former_accounts"
 
-MAX_FORMER_NAMES = 8
+MAX_FORMER_VALUES = 8
 
 
 def _edited_field(attribute: str) -> str:
@@ -73,31 +79,90 @@ class Edits:
         if kept:
             self.by_subject[f"{kind} {subject_id}"] = kept
 
-    def note(self, entry: AuditEntry) -> None:
-        """Record a change from a browser form. Any other change of the field removes the record.
+    def note(self, entry: AuditEntry, rules: int) -> None:
+        """Record a change from a form or a command. A sheet's change of the field removes the record.
 
-        An undo is neither: the file that follows an undone sheet must apply."""
+        An undo is neither: the corrected file that follows an undone sheet must apply."""
         if entry.action == AuditAction.OWNER_REMOVE:
             self.forget(EditSubject.OWNER, entry.owner or "")
-        if entry.action not in _CHANGED or entry.act_kind == ActKind.UNDO:
+
+        if rules >= Rules.OUTSIDE_EDITS:
+            self._note_field(entry, is_edit=entry.act_kind != ActKind.SHEET)
+            self._note_former_account(entry)
+        elif entry.action != AuditAction.PARDON:
+            self._note_field(entry, is_edit=entry.in_browser)
+
+    def catch_up(self, trail: Sequence[AuditEntry]) -> None:
+        """Add what Rules.OUTSIDE_EDITS would have recorded. Before the first act, a sheet's entry looks like
+        a command's."""
+        latest: dict[tuple[EditSubject, str, str], AuditEntry] = {}
+        has_acts = False
+        for entry in trail:
+            has_acts = has_acts or bool(entry.act)
+            self._note_former_account(entry)
+            if has_acts and (changed := _changed(entry)):
+                latest[changed] = entry
+
+        for entry in latest.values():
+            if entry.act_kind != ActKind.SHEET and not entry.in_browser:
+                self._note_field(entry, is_edit=True)
+
+    def _note_field(self, entry: AuditEntry, *, is_edit: bool) -> None:
+        changed = _changed(entry)
+        if changed is None:
             return
 
-        kind, field = _CHANGED[entry.action]
-        subject_id = (entry.owner if kind == EditSubject.OWNER else entry.follower) or ""
+        kind, subject_id, field = changed
         edits = {edit.field: edit for edit in self.of(kind, subject_id)}
         replaced = edits.pop(field, None)
 
         if entry.in_browser and entry.action in (AuditAction.ADD, AuditAction.OWNER_ADD):
             entered = [_edited_field(attribute) for attribute in msgspec.json.decode(entry.new)]
             edits = {name: Edit(name, entry.user, entry.at) for name in (field, *entered)}
-        elif entry.in_browser:
+        elif is_edit and (entry.in_browser or replaced or not _is_first_value(entry)):
             former = list(replaced.former if replaced else ())
             if field in ("name", "owner"):  # the first value stays, because a file has set it
                 unset = subject_id if field == "name" else ""
-                former[MAX_FORMER_NAMES - 1 :] = [msgspec.json.decode(entry.old) or unset]
+                former[MAX_FORMER_VALUES - 1 :] = [msgspec.json.decode(entry.old) or unset]
             edits[field] = Edit(field, entry.user, entry.at, tuple(former))
 
+        self._put(kind, subject_id, edits)
+
+    def _note_former_account(self, entry: AuditEntry) -> None:
+        if entry.action != AuditAction.OWNER_ACCOUNT or not (account := msgspec.json.decode(entry.old)):
+            return
+
+        owner_id = entry.owner or ""
+        edits = {edit.field: edit for edit in self.of(EditSubject.OWNER, owner_id)}
+        earlier = edits.pop(FORMER_ACCOUNTS).former if FORMER_ACCOUNTS in edits else ()
+        former = [other for other in earlier if other != account] + [account]
+        edits[FORMER_ACCOUNTS] = Edit(
+            FORMER_ACCOUNTS, entry.user, entry.at, tuple(former[-MAX_FORMER_VALUES:])
+        )
+        self._put(EditSubject.OWNER, owner_id, edits)
+
+    def _put(self, kind: EditSubject, subject_id: str, edits: dict[str, Edit]) -> None:
         if edits:
             self.by_subject[f"{kind} {subject_id}"] = tuple(edits.values())
         else:
             self.forget(kind, subject_id)
+
+
+def _changed(entry: AuditEntry) -> tuple[EditSubject, str, str] | None:
+    """Return the kind and id of the subject that an entry has changed, and the field. None for an undo."""
+    action = entry.action
+    if action == AuditAction.PARDON and msgspec.json.decode(entry.old) == RETIRED:
+        action = AuditAction.ENROLL
+    if action not in _CHANGED or entry.act_kind == ActKind.UNDO:
+        return None
+
+    kind, field = _CHANGED[action]
+    subject_id = entry.owner if kind == EditSubject.OWNER else entry.follower
+    return kind, subject_id or "", field
+
+
+def _is_first_value(entry: AuditEntry) -> bool:
+    """Return whether an entry adds an owner or a first check. A file may take those over from a script, and
+    cannot empty the account or the URL unnoticed anyway."""
+    is_first_check = entry.action == AuditAction.CHECK and msgspec.json.decode(entry.old) is None
+    return is_first_check or entry.action == AuditAction.OWNER_ADD

@@ -43,7 +43,7 @@ class ListedFollower(msgspec.Struct, gc=False):
 
     @property
     def edits(self) -> tuple[Edit, ...]:
-        """The fields that were last set in a browser form. An owner's login gets none."""
+        """The fields that were last set outside a sheet. An owner's login gets none."""
         return self.edits_if_any or ()
 
     @property

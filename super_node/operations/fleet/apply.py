@@ -14,8 +14,8 @@ from super_node.ledger.arguments import member_name
 from super_node.ledger.enrollment.terms import MAX_POINTS
 from super_node.ledger_client.follower import decode_info, info_command
 from super_node.operations.corrections import CorrectionRequest
-from super_node.operations.fleet.browser_conflicts import Overwrite, keep_all
-from super_node.operations.fleet.handover import NO_ANSWERS, OwnerAnswers
+from super_node.operations.fleet.answers import NO_ANSWERS, SheetAnswers, unmatched_answers
+from super_node.operations.fleet.conflicts import Overwrite, keep_all
 from super_node.operations.fleet.lease import FleetLease, RejectedError
 from super_node.operations.fleet.pay_changes import add_previews
 from super_node.operations.fleet.plan import FleetChange, FleetPlan
@@ -45,7 +45,7 @@ def plan_sheet(
     sheet: FleetSheet,
     *,
     prune: bool = False,
-    answers: OwnerAnswers = NO_ANSWERS,
+    answers: SheetAnswers = NO_ANSWERS,
     overwrite: Overwrite = keep_all,
     correction: CorrectionRequest | None = None,
     progress: Progress = quiet,
@@ -66,7 +66,7 @@ def apply_sheet(
     sheet: FleetSheet,
     *,
     prune: bool = False,
-    answers: OwnerAnswers = NO_ANSWERS,
+    answers: SheetAnswers = NO_ANSWERS,
     overwrite: Overwrite = keep_all,
     correction: CorrectionRequest | None = None,
     progress: Progress = quiet,
@@ -122,7 +122,7 @@ def _compare(
     settings: Settings,
     sheet: FleetSheet,
     prune: bool,
-    answers: OwnerAnswers,
+    answers: SheetAnswers,
     overwrite: Overwrite,
     progress: Progress,
 ) -> tuple[FleetPlan, Roster]:
@@ -132,6 +132,8 @@ def _compare(
 
     advance = begin_step(progress, "comparing", len(sheet.entries))
     plan = make_plan(sheet, roster, prune=prune, answers=answers, overwrite=overwrite, advance=advance)
+    if not sheet.errors:  # an invalid cell may hide an owner
+        plan.errors += unmatched_answers(cluster, plan, answers)
     if plan.errors:
         return plan, roster
 

@@ -1,7 +1,7 @@
 """Keeps one owner's pay and details from passing to another owner by mistake.
 
-A sale and a rename can look the same in a file, and a copied row keeps the cells that nobody has replaced.
-Such a file is refused until the operator says what is meant.
+A sale and a rename look the same in a file, a copied row keeps the cells that nobody has replaced, and a
+partial sort moves details to other rows. Such a file is refused until the operator says what is meant.
 """
 
 from __future__ import annotations
@@ -13,9 +13,9 @@ from typing import NamedTuple
 from super_node.ledger.enrollment.fleet_replies import ListedFollower
 from super_node.ledger.enrollment.owner_fields import OwnerField
 from super_node.ledger.enrollment.owner_replies import ListedOwner
-from super_node.operations.fleet.browser_conflicts import replaced
+from super_node.operations.fleet.conflicts import replaced
 from super_node.operations.fleet.owner_columns import owner_column
-from super_node.operations.fleet.roster import Roster, folded
+from super_node.operations.fleet.roster import Roster
 from super_node.operations.fleet.sheet import SheetProblem
 from super_node.runtime.wording import worded
 
@@ -25,20 +25,8 @@ Move = tuple[int, ListedFollower | None, ListedOwner | None]
 RENAMED_LABEL = "Same owner, new name"
 SOLD_LABEL = "Sold to another owner"
 SHARED_LABEL = "Shared on purpose"
+CHECK_ROWS = "check whether cells were sorted or shifted without their rows"
 _PERSONAL = (OwnerField.ACCOUNT, OwnerField.EMAIL, OwnerField.HOLDER, OwnerField.STREET)
-
-
-class OwnerAnswers(NamedTuple):
-    """What the operator has said about owners. Each field has names as the file spells them, or ids.
-
-    sharing: these owners may get another owner's account, or a detail of a service's former owner."""
-
-    renamed_to: Collection[str] = ()
-    sold_to: Collection[str] = ()
-    sharing: Collection[str] = ()
-
-
-NO_ANSWERS = OwnerAnswers()
 
 
 class NameChange(NamedTuple):
@@ -57,21 +45,10 @@ class SharedDetail(NamedTuple):
     field: OwnerField
     owner: ListedOwner
     other: ListedOwner
-
-
-def is_among(owner: ListedOwner, names_or_ids: Collection[str]) -> bool:
-    """Return whether one of the OwnerAnswers names an owner."""
-    return any(typed == owner.id or folded(typed) == folded(owner.name) for typed in names_or_ids)
+    is_moved: bool = False  # the file takes it from the other owner
 
 
 # --- A rename or a sale
-
-
-def is_evident_sale(seller: ListedOwner, account: str, email: str) -> bool:
-    """Return whether a new owner's details are their own. The seller's pay then stays with the account for
-    which it was earned."""
-    has_own_account = bool(seller.account) and account.lower() not in ("", seller.account.lower())
-    return has_own_account and not (email and email.lower() == seller.email.lower())
 
 
 def undecided(change: NameChange) -> SheetProblem:
@@ -92,9 +69,10 @@ def undecided(change: NameChange) -> SheetProblem:
 
 
 def shared_details(moves: Collection[Move], roster: Roster) -> list[SharedDetail]:
-    """Return the details that owners would newly share: any account, and all that a buyer would inherit."""
+    """Return the details that owners would get from other owners: any account, whatever changes places, and
+    all that a buyer would inherit."""
     details: dict[tuple[str, OwnerField], SharedDetail] = {}
-    for detail in (*_inherited(moves, roster), *_shared_accounts(moves, roster)):
+    for detail in (*_taken_over(moves, roster), *_inherited(moves, roster)):
         details.setdefault((detail.owner.id, detail.field), detail)
     return list(details.values())
 
@@ -105,10 +83,11 @@ def not_allowed(detail: SharedDetail) -> SheetProblem:
     allow = worded(
         f"add --allow-shared {shlex.quote(detail.owner.name)} once", page=f"choose “{SHARED_LABEL}”"
     )
-    message = (
-        f"{detail.owner.name!r} would get the {column.noun} of {detail.other.name!r}: enter their own "
-        f"{column.noun}, or leave it empty. If both use it, {allow}"
-    )
+    if detail.is_moved:
+        fix = f"{CHECK_ROWS}. If this is right, {allow}"
+    else:
+        fix = f"enter their own {column.noun}, or leave it empty. If both use it, {allow}"
+    message = f"{detail.owner.name!r} would get the {column.noun} of {detail.other.name!r}: {fix}"
     return SheetProblem(detail.row, column.name, message)
 
 
@@ -122,20 +101,32 @@ def _inherited(moves: Collection[Move], roster: Roster) -> Iterator[SharedDetail
                 yield SharedDetail(row, field, buyer, seller)
 
 
-def _shared_accounts(moves: Iterable[Move], roster: Roster) -> Iterator[SharedDetail]:
-    """An account that the file takes from one owner is free for another, so a mistake can be corrected."""
-    changed: dict[str, tuple[int, ListedOwner]] = {}
+def _taken_over(moves: Iterable[Move], roster: Roster) -> Iterator[SharedDetail]:
+    """Yield each detail that the file moves from another owner, and each account that another owner keeps."""
+    in_file: dict[str, tuple[int, ListedOwner]] = {}
     for row, _, owner in moves:
-        if owner and owner.account.lower() != _stored_value(owner, roster, OwnerField.ACCOUNT):
-            changed.setdefault(owner.id, (row, owner))
-    if not changed:
-        return
+        if owner:
+            in_file.setdefault(owner.id, (row, owner))
 
-    holders = {owner.account.lower(): owner for owner in roster.current_owners() if owner.id not in changed}
-    for row, owner in changed.values():
-        holder = holders.setdefault(owner.account.lower(), owner)
-        if owner.account and holder is not owner:
-            yield SharedDetail(row, OwnerField.ACCOUNT, owner, holder)
+    for field in _PERSONAL:
+        changed = {}
+        for row, owner in in_file.values():
+            if field.of(owner).lower() != _stored_value(owner, roster, field):
+                changed[owner.id] = (row, owner)
+        if not changed:
+            continue
+
+        is_exclusive = field == OwnerField.ACCOUNT
+        stored = [owner for owner in roster.current_owners() if is_exclusive or owner.id in changed]
+        holders = {field.of(owner).lower(): owner for owner in stored}
+        for row, owner in changed.values():
+            value = field.of(owner).lower()
+            if value and value in holders:
+                holder = holders[value]
+                is_moved = holder.id in changed and _stored_value(holder, roster, field) == value
+                yield SharedDetail(row, field, owner, holder, is_moved)
+            elif is_exclusive:
+                holders[value] = owner
 
 
 def _sales(moves: Iterable[Move], roster: Roster) -> Iterator[tuple[int, ListedOwner, ListedOwner]]:

@@ -118,7 +118,7 @@ class Matching:
                 self._match(position, candidates[0])
 
     def _by_former_name(self) -> None:
-        """Match former names. A file from before a rename in the browser would otherwise add a duplicate."""
+        """Match former names. A file from before a rename elsewhere would otherwise add a duplicate."""
         by_former_name = {}
         for stored in self.absent.values():
             for name in stored.former_names:

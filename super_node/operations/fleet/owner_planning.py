@@ -12,16 +12,14 @@ from super_node.ledger.enrollment.owner_fields import OwnerField
 from super_node.ledger.enrollment.owner_replies import ListedOwner
 from super_node.ledger.enrollment.owners import ADDRESS_LENGTHS, Address
 from super_node.ledger_client import owner as owner_commands
-from super_node.operations.fleet.browser_conflicts import Conflicts, Overwrite, replaced
+from super_node.operations.fleet.answers import SheetAnswers, is_among
 from super_node.operations.fleet.check_change import (
     Fields,
 )
+from super_node.operations.fleet.conflicts import Conflicts, Overwrite, replaced
 from super_node.operations.fleet.handover import (
     Move,
     NameChange,
-    OwnerAnswers,
-    is_among,
-    is_evident_sale,
     not_allowed,
     shared_details,
     undecided,
@@ -65,7 +63,7 @@ def plan_owners(
     entries: list[SheetEntry],
     services: list[ListedFollower | None],
     roster: Roster,
-    answers: OwnerAnswers,
+    answers: SheetAnswers,
     overwrite: Overwrite,
 ) -> list[ListedOwner | None]:
     """Add the owners' changes to the plan, and return each entry's owner as it will be.
@@ -93,6 +91,7 @@ def plan_owners(
             replaced_owners = [roster.owners[former] for former in former_ids if former in absent_ids]
             _decide_replacement(plan, owner, replaced_owners, answers)
     _refuse_double_renames(plan, in_file)
+    plan.owners = [ListedOwner(owner.id, owner.name) for owner in in_file]
 
     if len(roster.owners.keys() | {owner.id for owner in in_file}) > MAX_OWNERS:
         message = f"exceeds the limit of {MAX_OWNERS:,} owners: split the fleet"
@@ -119,30 +118,27 @@ def _match_owners(plan: FleetPlan, in_file: list[_OwnerInFile], roster: Roster) 
     return {owner.id for owner in absent if not (owner.erased or owner.removed)}
 
 
-def _is_answered(change: NameChange, answers: OwnerAnswers) -> bool:
+def _is_answered(change: NameChange, answers: SheetAnswers) -> bool:
     named = ListedOwner(change.name)
     return is_among(named, answers.renamed_to) != is_among(named, answers.sold_to)
 
 
 def _decide_replacement(
-    plan: FleetPlan, owner: _OwnerInFile, replaced_owners: list[ListedOwner], answers: OwnerAnswers
+    plan: FleetPlan, owner: _OwnerInFile, replaced_owners: list[ListedOwner], answers: SheetAnswers
 ) -> None:
-    """Decide whether a new name is a former owner of its services, whom the file lacks, or a buyer."""
-    is_renamed = is_among(ListedOwner(owner.name), answers.renamed_to)
-    account = owner.cells.get("account", "")
-    email = owner.cells.get("email", "")
-    candidates = [
-        former for former in replaced_owners if is_renamed or not is_evident_sale(former, account, email)
-    ]
-    if not candidates:
+    """Decide whether a new name is a former owner of its services, whom the file lacks, or a buyer.
+
+    No other cell decides that: a marriage can change the name, the account and the email address at once."""
+    if not replaced_owners:
         return
 
-    change = NameChange(owner.row, candidates[0], owner.name)
+    is_renamed = is_among(ListedOwner(owner.name), answers.renamed_to)
+    change = NameChange(owner.row, replaced_owners[0], owner.name)
     plan.name_changes.append(change)
     if not _is_answered(change, answers):
         plan.errors.append(undecided(change))
-    elif is_renamed and len(candidates) > 1:
-        ids = " or ".join(former.id for former in candidates[:5])
+    elif is_renamed and len(replaced_owners) > 1:
+        ids = " or ".join(former.id for former in replaced_owners[:5])
         message = f"{owner.name!r} replaces several owners: enter the renamed one, {ids}, as the owner id"
         plan.errors.append(SheetProblem(owner.row, "owner", message))
     elif is_renamed:
@@ -157,7 +153,7 @@ def _refuse_double_renames(plan: FleetPlan, in_file: list[_OwnerInFile]) -> None
 
 
 def _plan_owner(
-    plan: FleetPlan, owner: _OwnerInFile, roster: Roster, answers: OwnerAnswers, overwrite: Overwrite
+    plan: FleetPlan, owner: _OwnerInFile, roster: Roster, answers: SheetAnswers, overwrite: Overwrite
 ) -> ListedOwner:
     """Add one owner's change to the plan, and return the owner as they will be."""
     stored = roster.owners.get(owner.id)
@@ -216,7 +212,7 @@ def _erased_owner(owner: _OwnerInFile, roster: Roster) -> ListedOwner | None:
     return stored if stored and stored.erased else None
 
 
-def _refuse_unconfirmed_name(plan: FleetPlan, change: NameChange, answers: OwnerAnswers) -> None:
+def _refuse_unconfirmed_name(plan: FleetPlan, change: NameChange, answers: SheetAnswers) -> None:
     """Refuse a new name beside an owner's id, because whoever records a sale easily overlooks that id."""
     own_names = (change.former.name, *replaced(change.former, "name"))
     if folded(change.name) in map(folded, own_names):
@@ -231,7 +227,7 @@ def _refuse_unconfirmed_name(plan: FleetPlan, change: NameChange, answers: Owner
 def _without_kept(
     changed: dict[OwnerField, str], old: ListedOwner, row: int, conflicts: Conflicts
 ) -> dict[OwnerField, str]:
-    """Return an owner's changed details without those that must not replace a change from the browser."""
+    """Return an owner's changed details without those that must not replace a change made elsewhere."""
     by_edit = grouped(changed, lambda field: ADDRESS if field in ADDRESS_LENGTHS else field.value)
     remaining: dict[OwnerField, str] = {}
     for edited_field, fields in by_edit.items():
@@ -267,7 +263,7 @@ def _owner_cells(plan: FleetPlan, rows: list[SheetEntry]) -> dict[str, str]:
     return cells
 
 
-def refuse_shared(plan: FleetPlan, moves: list[Move], roster: Roster, answers: OwnerAnswers) -> None:
+def refuse_shared(plan: FleetPlan, moves: list[Move], roster: Roster, answers: SheetAnswers) -> None:
     """Add the errors about owners who would get another owner's details."""
     undecided_names = {change.name for change in plan.name_changes if not _is_answered(change, answers)}
     for detail in shared_details(moves, roster):

@@ -10,13 +10,14 @@ import msgspec
 
 from super_node.ledger.enrollment.edits import EditSubject
 from super_node.ledger.enrollment.fleet_replies import ListedFollower
+from super_node.ledger.enrollment.owner_replies import ListedOwner
 from super_node.ledger.measurement.check_types import Check
 from super_node.ledger_client.section import CommandWords
 from super_node.operations.effects import Preview
-from super_node.operations.fleet.browser_conflicts import Conflict
 from super_node.operations.fleet.check_change import (
     Fields,
 )
+from super_node.operations.fleet.conflicts import Conflict
 from super_node.operations.fleet.handover import (
     NameChange,
     SharedDetail,
@@ -76,6 +77,8 @@ class FleetPlan(msgspec.Struct):
     conflicts: list[Conflict] = []  # `changes` lacks those that are kept
     name_changes: list[NameChange] = []  # with or without an answer
     shared: list[SharedDetail] = []  # likewise
+    doubtful_columns: list[str] = []  # likewise: see accidents.py
+    owners: list[ListedOwner] = []  # the ids and names of all owners in the file
     previews: list[Preview] = []  # see pay_changes.py
     not_undoable: list[str] = []  # see undo_outlook.py
     is_priced: bool = False  # so empty `previews` mean that no amount changes

@@ -17,8 +17,9 @@ from super_node.ledger.enrollment.owner_replies import ListedOwner
 from super_node.ledger.enrollment.terms import MAX_CHECKS
 from super_node.ledger.measurement.check_types import SECRET_PART
 from super_node.ledger_client import follower as follower_commands
+from super_node.operations.fleet.accidents import refuse_accidents
 from super_node.operations.fleet.ambiguous import ignored_options, without
-from super_node.operations.fleet.browser_conflicts import Conflicts, Overwrite, keep_all, replaced
+from super_node.operations.fleet.answers import NO_ANSWERS, SheetAnswers
 from super_node.operations.fleet.check_change import (
     HIDDEN,
     CheckChange,
@@ -27,10 +28,7 @@ from super_node.operations.fleet.check_change import (
     check_change,
 )
 from super_node.operations.fleet.comparisons import Compared, comparison_warnings
-from super_node.operations.fleet.handover import (
-    NO_ANSWERS,
-    OwnerAnswers,
-)
+from super_node.operations.fleet.conflicts import Conflicts, Overwrite, keep_all, replaced
 from super_node.operations.fleet.matching import (
     MatchedKind,
     Matching,
@@ -68,13 +66,13 @@ def make_plan(
     roster: Roster,
     *,
     prune: bool = False,
-    answers: OwnerAnswers = NO_ANSWERS,
+    answers: SheetAnswers = NO_ANSWERS,
     overwrite: Overwrite = keep_all,
     advance: Callable[[int], None] = lambda _count: None,
 ) -> FleetPlan:
     """Return the plan, with the sheet's own errors and warnings. `advance` counts rows.
 
-    overwrite: decides which changes from the browser the file replaces."""
+    overwrite: decides which changes that were made elsewhere the file replaces."""
     plan = FleetPlan(errors=list(sheet.errors), warnings=list(sheet.warnings))
     conflicts = Conflicts(plan.conflicts, overwrite)
 
@@ -108,6 +106,7 @@ def make_plan(
     if "url" in sheet.headers:
         _warn_of_missing_urls(plan, changes.values())
     _order(plan, changes, matching, roster, prune=prune)
+    refuse_accidents(plan, entries, roster, answers.confirmed)
 
     if not plan.errors:
         plan.warnings += comparison_warnings(_compared(plan, rows, roster))
@@ -238,7 +237,7 @@ def _compared(plan: FleetPlan, rows: list[_MatchedRow], roster: Roster) -> Itera
 
 
 def _keep_edits(row: _MatchedRow, current: ListedFollower, roster: Roster, conflicts: Conflicts) -> None:
-    """Remove the cells from a row that must not replace a change from the browser."""
+    """Remove the cells from a row that must not replace a change made elsewhere."""
     row.entry = entry = msgspec.structs.replace(row.entry, fields=dict(row.entry.fields))
     trial = FleetPlan()
     change = _plan_follower(trial, row, roster)
@@ -268,7 +267,7 @@ def _keep_edits(row: _MatchedRow, current: ListedFollower, roster: Roster, confl
 
 
 def _keep_additions(plan: FleetPlan, matching: Matching, conflicts: Conflicts) -> None:
-    """Exempt the followers that were enrolled in the browser from retirement."""
+    """Exempt the followers that were enrolled by a form or a command from retirement."""
     for follower in plan.missing:
         if conflicts.keeps(follower, ENROLLED, None, {"state": (ENROLLED, RETIRED)}):
             del matching.absent[follower.id]

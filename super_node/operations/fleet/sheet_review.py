@@ -120,7 +120,7 @@ def review_file(plan: FleetPlan, *, prune: bool) -> bytes:
         outcome = "kept" if conflict.is_kept else "overwritten"
         line = ReviewLine(conflict.name, conflict.row, conflict.fields)
         note = f"{conflict.edit.user}, {moment_label(conflict.edit.at)}"
-        add(f"Changed in the browser, {outcome}", line, note)
+        add(f"Changed elsewhere, {outcome}", line, note)
 
     if not plan.errors:
         for title, lines in sections_of(plan, prune=prune).items():

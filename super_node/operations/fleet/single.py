@@ -1,7 +1,7 @@
 """Changes one service or owner, with the validation and the plan of a fleet file that has only its rows.
 
 Values are cells by column, as in an export; a further check has columns such as "url 2". The commands are not
-sent as a sheet, so the ledger records them as edits (browser_conflicts.py).
+sent as a sheet, so the ledger records them as edits (conflicts.py).
 All functions that take a cluster raise ClusterError.
 """
 
@@ -18,9 +18,11 @@ from super_node.ledger.enrollment.followers import ACTIVE
 from super_node.ledger.enrollment.owner_replies import ListedOwner
 from super_node.ledger.measurement.check_parser import MAX_ENDPOINTS
 from super_node.ledger_client import LedgerClient
+from super_node.operations.fleet.accidents import CONFIRMABLE
+from super_node.operations.fleet.answers import SheetAnswers
 from super_node.operations.fleet.check_change import CheckError, check_change
 from super_node.operations.fleet.export import check_cells, follower_cells, owner_cells
-from super_node.operations.fleet.handover import RENAMED_LABEL, OwnerAnswers
+from super_node.operations.fleet.handover import RENAMED_LABEL
 from super_node.operations.fleet.ids import new_ids
 from super_node.operations.fleet.lease import FleetLease
 from super_node.operations.fleet.owner_planning import plan_owners, refuse_shared
@@ -104,12 +106,11 @@ def plan_service(
         cells["owner id"] = _new_owner_id(roster, cells.get("owner", ""))
 
     sheet = _sheet(cells)
-    plan = make_plan(
-        sheet,
-        roster,
-        answers=OwnerAnswers(sharing=[cells["owner id"]] if new_owner and is_shared else ()),
-        overwrite=lambda _conflict: True,
+    answers = SheetAnswers(
+        sharing=[cells["owner id"]] if new_owner and is_shared else (),
+        confirmed=CONFIRMABLE,  # whoever empties a form's field has seen its value
     )
+    plan = make_plan(sheet, roster, answers=answers, overwrite=lambda _conflict: True)
     if problems or plan.errors:
         raise CellsError(*problems, *plan.errors)
     return plan
@@ -144,7 +145,7 @@ def plan_owner(
     # Unlike an old file, the form enters an erased owner's details on purpose.
     unerased = msgspec.structs.replace(current, erased_if_true=msgspec.UNSET, removed_if_true=msgspec.UNSET)
     roster = msgspec.structs.replace(roster, owners=roster.owners | {owner_id: unerased})
-    answers = OwnerAnswers(
+    answers = SheetAnswers(
         renamed_to=[entry.fields.get("owner", "") for entry in sheet.entries],
         sharing=[owner_id] if is_shared else (),
     )

@@ -46,7 +46,7 @@ def apply_history(ledger: Ledger, later: LaterRows, context: Context) -> None:
         ledger.put_owner(restored_owner)
     for window in later.windows:
         ledger.terms.put_window(window)
-    _take_audit_trail(ledger, later)
+    _take_audit_trail(ledger, later, context.rules)
 
     later_uptime.take_timesheets(ledger, later, context)
     _take_pushes(ledger, later)
@@ -81,10 +81,10 @@ def _erasures(later: LaterRows) -> dict[str, int]:
     return erased_at
 
 
-def _take_audit_trail(ledger: Ledger, later: LaterRows) -> None:
+def _take_audit_trail(ledger: Ledger, later: LaterRows, rules: int) -> None:
     """Append the later entries, and repeat the changes that have no collection of their own."""
     for entry in later.audit:
-        ledger.add_audit_entry(entry)
+        ledger.add_audit_entry(entry, rules)
         if entry.action == AuditAction.SETTINGS:
             ledger.settings.recover(entry)
         elif entry.action == AuditAction.SITE:

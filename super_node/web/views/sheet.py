@@ -24,9 +24,11 @@ from super_node.database.xlsx import XLSX
 from super_node.ledger.arguments import MAX_REASON_BYTES
 from super_node.ledger.enrollment.owner_fields import OwnerField
 from super_node.operations.corrections import CorrectionRequest, unpaid_periods
+from super_node.operations.fleet.accidents import CONFIRMED_LABEL
+from super_node.operations.fleet.answers import SheetAnswers
 from super_node.operations.fleet.apply import PartlyAppliedError, apply_sheet, plan_sheet
 from super_node.operations.fleet.export import example_file, export_file
-from super_node.operations.fleet.handover import RENAMED_LABEL, SHARED_LABEL, SOLD_LABEL, OwnerAnswers
+from super_node.operations.fleet.handover import RENAMED_LABEL, SHARED_LABEL, SOLD_LABEL
 from super_node.operations.fleet.plan import FleetPlan
 from super_node.operations.fleet.roster import read_roster
 from super_node.operations.fleet.sheet import (
@@ -65,6 +67,12 @@ _READ = Needs("FLEET LIST", "OWNER LIST")
 _APPLY = Needs(*_READ.commands, "FLEET LEASE", "FLEET APPLY", "FOLLOWER SET", "FOLLOWER RETIRE", "OWNER SET")
 _TYPES = {"csv": CSV, "xlsx": XLSX, "yaml": "application/yaml"}
 _OUTDATED = "Nothing was applied, because the fleet or your choices have changed. Review the changes again."
+_ANSWER_LABELS = {
+    "renamed_to": RENAMED_LABEL,
+    "sold_to": SOLD_LABEL,
+    "sharing": SHARED_LABEL,
+    "confirmed": CONFIRMED_LABEL,
+}
 
 pages = Routes("sheet")
 
@@ -116,7 +124,7 @@ class SheetForm(Form):
         description="Multiplies all weights, such as 100 for two decimals.",
     )
     round_weights = BooleanField("Round weights")
-    overwrite_all = BooleanField("Overwrite all changes that were made in the browser")
+    overwrite_all = BooleanField("Overwrite all changes that were made elsewhere")
     carried = CarriedFile()
     shown = HiddenField()
 
@@ -167,7 +175,8 @@ def _review(form: SheetForm, name: str, content: bytes) -> Response:
     if action == "download":
         return download("changes.csv", review_file(plan, prune=prune), CSV)
     if plan.errors:
-        fix = "or confirm the owners below" if plan.name_changes or plan.shared else "and upload it again"
+        has_questions = plan.name_changes or plan.shared or plan.doubtful_columns
+        fix = "or confirm the changes below" if has_questions else "and upload it again"
         refuse(form, None, f"The sheet has errors, and is not applied. Correct them, {fix}.")
     form.shown.data = plan.digest()
     return show(
@@ -180,7 +189,7 @@ def _review(form: SheetForm, name: str, content: bytes) -> Response:
         sections={} if plan.errors else sections_of(plan, prune=prune),
         summary=summary(plan, prune=prune),
         answers=_answers(),
-        labels={"renamed_to": RENAMED_LABEL, "sold_to": SOLD_LABEL, "sharing": SHARED_LABEL},
+        labels=_ANSWER_LABELS,
         most=MAX_LINES,
     )
 
@@ -216,9 +225,9 @@ def _run(operation: Callable[..., FleetPlan], form: SheetForm, sheet: FleetSheet
     )
 
 
-def _answers() -> OwnerAnswers:
-    """Return the choices under "Owners to confirm". Each field has owners' names."""
-    return OwnerAnswers(*(request.form.getlist(field) for field in OwnerAnswers._fields))
+def _answers() -> SheetAnswers:
+    """Return the choices under "Changes to confirm"."""
+    return SheetAnswers(*(request.form.getlist(field) for field in SheetAnswers._fields))
 
 
 def _apply(form: SheetForm, sheet: FleetSheet) -> FleetPlan | None:

@@ -93,7 +93,8 @@ def test_a_shared_url_is_no_rename(admin: Admin) -> None:
 def test_an_absent_column_keeps_a_field_and_an_empty_cell_clears_it(admin: Admin) -> None:
     admin.apply(FLEET)
     assert admin.apply("name,status\n0042,204\n") == {("change", "0042"): {"status": (None, "204")}}
-    assert admin.apply("name,url,owner,weight\n0042,,,\n")["change", "0042"] == {
+    confirmed = ("--confirm", "url", "--confirm", "owner", "--confirm", "weight")
+    assert admin.apply("name,url,owner,weight\n0042,,,\n", *confirmed)["change", "0042"] == {
         "url": (f"{HOST}/42", None),
         "owner": ("Ann Meyer", None),
         "weight": (1000, 1),

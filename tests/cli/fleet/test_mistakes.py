@@ -83,7 +83,8 @@ def test_a_file_that_is_not_utf_8_requires_its_encoding(admin: Admin) -> None:
 def test_a_buyer_does_not_inherit_the_seller_s_details(admin: Admin) -> None:
     admin.apply(f"{HEAD}a,Ann,{ANN}b,Ann,,\nc,Bob,,\n")
     for buyer in ("Zoe", "Bob"):
-        assert {*admin.errors(f"{HEAD}a,{buyer},{ANN}b,Ann,,\n")} == {(2, "account"), (2, "email")}
+        errors = admin.errors(f"{HEAD}a,{buyer},{ANN}b,Ann,,\n")
+        assert {*errors} == {(2, "account"), (2, "email"), (3, "account")}
     sold = f"{HEAD}a,Zoe,zoe@example.org,{IBAN}\nb,Zoe,,\n"
     assert [*admin.errors(sold, "--sold-to", "Zoe")] == [(2, "account")]
     admin.apply(f"{HEAD}a,Zoe,zoe@example.org,{OTHER_IBAN}\nb,Ann,{ANN}")
@@ -102,11 +103,14 @@ def test_owners_can_share_an_account(admin: Admin) -> None:
     assert accounts(admin) == {"Ann": IBAN, "Zoe": IBAN, "Bob": IBAN}
 
 
-def test_a_first_sheet_cannot_repeat_an_account_but_two_accounts_can_be_swapped(admin: Admin) -> None:
+def test_a_first_sheet_cannot_repeat_an_account_and_an_exchange_needs_both_names(admin: Admin) -> None:
     sheet = "name,owner,account\na,Ann,{}\nb,Bob,{}\n"
     assert [*admin.errors(sheet.format(IBAN, IBAN))] == [(3, "account")]
     admin.apply(sheet.format(IBAN, OTHER_IBAN))
-    admin.apply(sheet.format(OTHER_IBAN, IBAN))
+    exchanged = sheet.format(OTHER_IBAN, IBAN)
+    assert [*admin.errors(exchanged)] == [(2, "account"), (3, "account")]
+    assert [*admin.errors(exchanged, "--allow-shared", "Ann")] == [(3, "account")]
+    admin.apply(exchanged, "--allow-shared", "Ann", "--allow-shared", "Bob")
     assert accounts(admin) == {"Ann": OTHER_IBAN, "Bob": IBAN}
 
 
@@ -127,6 +131,8 @@ def test_an_email_address_identifies_no_owner(admin: Admin) -> None:
     [
         f"{HEAD}a,Zoe,{ANN}b,Zoe,,\n",
         f"{HEAD}a,Zoe,ann@example.org,{OTHER_IBAN}\n",
+        f"{HEAD}a,Zoe,zoe@example.org,{OTHER_IBAN}\n",
+        f"name,owner,account\na,Zoe,{OTHER_IBAN}\n",
         "name,owner\na,Zoe\nb,Zoe\n",
         f"owner id,{HEAD}Ann,a,Zoe,zoe@example.org,{OTHER_IBAN}\n",
     ],
@@ -144,7 +150,7 @@ def test_a_new_name_is_refused_until_it_is_called_a_rename(admin: Admin, sheet: 
     [
         ("name,owner\na,Zoe\n", ["--sold-to", "Zoe"]),
         ("name,owner,owner id\na,Zoe,zoe\n", []),
-        (f"{HEAD}a,Zoe,zoe@example.org,{OTHER_IBAN}\n", []),
+        (f"{HEAD}a,Zoe,zoe@example.org,{OTHER_IBAN}\n", ["--sold-to", "Zoe"]),
     ],
 )
 def test_a_sale_leaves_the_seller_as_they_are(admin: Admin, sheet: str, options: list[str]) -> None:
@@ -152,6 +158,25 @@ def test_a_sale_leaves_the_seller_as_they_are(admin: Admin, sheet: str, options:
     assert admin.errors("name,owner,owner id\na,Zoe,Ann\n", "--sold-to", "Zoe")
     assert admin.apply(sheet, *options)["change", "a"] == {"owner": ("Ann", "Zoe")}
     assert accounts(admin)["Ann"] == IBAN
+
+
+@pytest.mark.parametrize("option", ["--renamed-to", "--sold-to", "--allow-shared"])
+def test_an_option_for_an_owner_whom_the_file_lacks_is_refused(admin: Admin, option: str) -> None:
+    admin.apply("name,owner\na,Ann Meyer\n")
+    assert "'Ann Meyer'" in admin.errors("name,owner\na,Ann Meyer\n", option, "Ann Meier")[None, None]
+
+
+@pytest.mark.parametrize(("first", "second"), [("--sold-to", "--renamed-to"), ("--renamed-to", "--sold-to")])
+def test_the_other_answer_names_the_way_back(admin: Admin, first: str, second: str) -> None:
+    admin.apply("name,owner\na,Ann\n")
+    admin.apply("name,owner\na,Zoe\n", first, "Zoe")
+    assert "fleet undo" in admin.errors("name,owner\na,Zoe\n", second, "Zoe")[None, None]
+
+
+@pytest.mark.parametrize("sheet", ["name,owner\na,Zoe\nb,Ann\n", "name,owner,owner id\na,Zoe,zoe\n"])
+def test_a_rename_that_would_be_a_sale_is_refused(admin: Admin, sheet: str) -> None:
+    admin.apply("name,owner\na,Ann\nb,Ann\n")
+    assert [*admin.errors(sheet, "--renamed-to", "Zoe")] == [(None, None)]
 
 
 def test_a_rename_needs_one_former_name_and_one_new_name(admin: Admin) -> None:

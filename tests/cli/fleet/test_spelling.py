@@ -101,7 +101,7 @@ def test_a_misread_url_is_refused(admin: Admin, url: str) -> None:
 
 @pytest.mark.parametrize("value", ["'error'", "= error", "error and $.b == 1"])
 def test_a_stored_condition_keeps_its_meaning_until_its_check_changes(admin: Admin, value: str) -> None:
-    admin.apply(sheet())
+    admin.apply("name,owner\na,Ann\n")
     admin.cluster.ask("FOLLOWER", "SET", "a", "CHECK", HOST, "JSON", "$.a", "!=", value)
     assert is_stable(admin, sheet(json=f"$.a != {value}"))
     assert [*admin.errors(sheet(json=f"$.a != {value}", within="900"))] == [(2, "json")]

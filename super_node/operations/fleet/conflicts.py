@@ -1,7 +1,8 @@
-"""Finds the values of a fleet file that would replace a change made in a browser form.
+"""Finds the values of a fleet file that would replace a change made elsewhere: by a form or a command.
 
-A file does not say how old it is, so every such value is a conflict. ledger/enrollment/edits.py records the
-changes. A health check counts as one value, and so does a postal address.
+A file does not say how old it is, so every such value is a conflict. So is an account that the owner has had
+before, even if another file or an undo has replaced it. ledger/enrollment/edits.py records the changes.
+A health check counts as one value, and so does a postal address.
 """
 
 from __future__ import annotations
@@ -10,8 +11,9 @@ from collections.abc import Callable
 from typing import NamedTuple
 
 from super_node.ledger.enrollment.edit_record import Edit
-from super_node.ledger.enrollment.edits import EditSubject
+from super_node.ledger.enrollment.edits import FORMER_ACCOUNTS, EditSubject
 from super_node.ledger.enrollment.fleet_replies import ListedFollower
+from super_node.ledger.enrollment.owner_fields import OwnerField
 from super_node.ledger.enrollment.owner_replies import ListedOwner
 from super_node.operations.fleet.check_change import Fields
 
@@ -52,7 +54,9 @@ class Conflicts:
         self, current: ListedFollower | ListedOwner, field: str, row: int | None, fields: Fields
     ) -> bool:
         """Return whether the plan must leave out these changes to a field."""
-        edit = next((edit for edit in current.edits if edit.field == field), None)
+        edit = _edit_of(current, field)
+        if edit is None and _returns_to_former_account(current, fields):
+            edit = _edit_of(current, FORMER_ACCOUNTS)
         if edit is None or not fields:
             return False
         kind = EditSubject.OWNER if isinstance(current, ListedOwner) else EditSubject.FOLLOWER
@@ -62,10 +66,18 @@ class Conflicts:
         return is_kept
 
 
+def _edit_of(current: ListedFollower | ListedOwner, field: str) -> Edit | None:
+    return next((edit for edit in current.edits if edit.field == field), None)
+
+
+def _returns_to_former_account(current: ListedFollower | ListedOwner, fields: Fields) -> bool:
+    """Return whether the fields replace an account with a former one. Filling an empty one reverts nothing
+    that could be paid."""
+    old, new = fields.get(OwnerField.ACCOUNT, (None, None))
+    return bool(old and new) and new.lower() in map(str.lower, replaced(current, FORMER_ACCOUNTS))
+
+
 def replaced(current: ListedFollower | ListedOwner, field: str) -> tuple[str, ...]:
-    """Return the names or the owner ids that were replaced in a browser."""
-    former_values: list[str] = []
-    for edit in current.edits:
-        if edit.field == field:
-            former_values += edit.former
-    return tuple(former_values)
+    """Return the former values that the field's Edit has."""
+    edit = _edit_of(current, field)
+    return edit.former if edit else ()

@@ -1,4 +1,4 @@
-"""An older file does not silently revert what a browser form has changed."""
+"""An older file does not silently revert what a form, a command or a newer file has changed."""
 
 from __future__ import annotations
 
@@ -8,6 +8,7 @@ import pytest
 
 from super_node.operations.fleet.export import export
 from super_node.operations.fleet.roster import read_roster
+from super_node.runtime.rules import Rules
 from tests.cli.fleet.fleet_support import HOST, Admin
 from tests.support.local_cluster import IBAN, OTHER_IBAN, LocalCluster
 
@@ -47,10 +48,11 @@ def exported(admin: Admin) -> str:
 
 
 @pytest.mark.slow
+@pytest.mark.parametrize("role", ["browser:admin", "admin"])
 @pytest.mark.parametrize("edit", EDITS)
-def test_an_older_file_is_refused_until_the_operator_decides(admin: Admin, edit: str) -> None:
+def test_an_older_file_is_refused_until_the_operator_decides(admin: Admin, edit: str, role: str) -> None:
     before = exported(admin)
-    in_browser(admin, edit)
+    admin.cluster.ok("~BY", "olga", role, *edit.split())
     assert admin.apply(exported(admin), "--prune") == {}  # a newer file does not end the protection
     for options in ((), ("--dry-run",)):
         messages = admin.errors(OLD, "--prune", *options).values()
@@ -59,10 +61,56 @@ def test_an_older_file_is_refused_until_the_operator_decides(admin: Admin, edit:
     assert admin.apply(OLD, "--prune", *OVERWRITE) and exported(admin) == before
 
 
-@pytest.mark.parametrize("edit", [EDITS[0], EDITS[4], *EDITS[-2:]])
-def test_the_same_command_from_a_script_is_reverted_as_before(admin: Admin, edit: str) -> None:
-    admin.cluster.ok("~BY", "olga", "admin", *edit.split())
-    assert admin.apply(OLD, "--prune")
+def test_a_correction_and_a_pardon_are_protected(admin: Admin) -> None:
+    without_barn = OLD[: OLD.index("Barn")]
+    admin.apply(without_barn, "--prune")
+    admin.cluster.ok("FOLLOWER", "PARDON", "Barn", "it is back")
+    assert "Barn" in admin.errors(without_barn, "--prune")[None, None]
+
+    admin.cluster.ok("FOLLOWER", "WEIGHT", "Roof", 9)
+    assert [*admin.errors(OLD)] == [(2, None)]
+
+
+def test_a_file_takes_over_what_a_script_has_created(admin: Admin) -> None:
+    admin.cluster.ok("OWNER", "SET", "Cy", "EMAIL", "cy@example.org")
+    admin.cluster.ok("FOLLOWER", "CHECK", "mill", f"{HOST}/mill")
+    assert [*admin.errors("name,url\nmill,\n")] == [(2, "url")]
+    assert admin.apply("name,url,owner,email\nmill,HOST/new,Cy,cy@example.com\n")
+
+
+def test_an_old_copy_does_not_bring_back_an_account_that_a_file_has_replaced(admin: Admin) -> None:
+    admin.apply(f"name,owner,account\nRoof,Ann,{OTHER_IBAN}\n")
+    assert IBAN in admin.errors(OLD)[2, None]
+    assert admin.apply(OLD, *KEEP) == {}
+
+    admin.apply(OLD.replace(IBAN, "ann@example.com"))
+    assert [*admin.errors(OLD)] == [(2, None)]
+    assert admin.apply(OLD, *OVERWRITE) == {("change", "Ann"): {"account": ("ann@example.com", IBAN)}}
+
+
+def test_an_emptied_account_can_be_entered_again(admin: Admin) -> None:
+    admin.apply(OLD.replace(IBAN, ""), "--confirm", "account")
+    assert admin.apply(OLD) == {("change", "Ann"): {"account": (None, IBAN)}}
+
+
+def test_erasing_an_owner_erases_their_former_accounts(admin: Admin) -> None:
+    admin.apply(OLD.replace(IBAN, OTHER_IBAN))
+    admin.cluster.ok("FOLLOWER", "RETIRE", "Roof")
+    admin.cluster.ok("OWNER", "ERASE", "Ann")
+    assert read_roster(admin.cluster).owners["Ann"].edits == ()
+
+
+def test_commands_from_before_the_upgrade_are_protected(tmp_path: Path) -> None:
+    admin = Admin(tmp_path, LocalCluster(Rules.ACTS))
+    admin.apply(OLD)
+    admin.cluster.ok("FOLLOWER", "SET", "Barn", "WEIGHT", 7)
+    admin.apply(OLD)
+    admin.cluster.ok("FOLLOWER", "SET", "Roof", "WEIGHT", 5)
+    admin.cluster.ok("OWNER", "SET", "Ann", "ACCOUNT", OTHER_IBAN)
+    admin.cluster.ok("~RULES", Rules.OUTSIDE_EDITS)
+
+    changes = admin.apply(OLD.replace(",,1", ",,4"), *KEEP)
+    assert changes == {("change", "Barn"): {"weight": (1, 4)}}
 
 
 def test_other_cells_apply_and_overwriting_ends_the_protection(admin: Admin) -> None:
@@ -78,9 +126,9 @@ def test_other_cells_apply_and_overwriting_ends_the_protection(admin: Admin) -> 
 def test_a_buyer_inherits_nothing_after_a_transfer_in_the_browser(admin: Admin, buyer: str) -> None:
     in_browser(admin, "FOLLOWER SET Roof OWNER Bob")
     sold = OLD.replace("Ann", buyer) + "Mill,HOST/mill,Ann,,,,,,1\n"
-    messages = admin.errors(sold, *KEEP).values()
+    messages = admin.errors(sold, *KEEP, "--confirm", "account").values()
     assert ["of 'Ann'" in each for each in messages] == [True, True]
-    assert admin.apply(sold, *KEEP, "--allow-shared", buyer)
+    assert admin.apply(sold, *KEEP, "--confirm", "account", "--allow-shared", buyer)
 
 
 def test_an_export_whose_secrets_have_moved_is_a_conflict(admin: Admin) -> None:

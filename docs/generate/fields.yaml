@@ -845,7 +845,8 @@ commands:
     fields:
       page: >-
         (string) JSON with `cursor` and `owners`. Each owner has `id`, `name`, `email`, `account`, `account_changed_at`,
-        `holder`, `street`, `building`, `postcode`, `town` and `country`, and `edits` as in `FLEET LIST`.
+        `holder`, `street`, `building`, `postcode`, `town` and `country`, and `edits` as in `FLEET LIST`. The edit
+        `former_accounts` has the owner's last eight replaced accounts.
         An erased owner has `erased`, and an owner who counts as removed has `removed`
     errors: *invalid
 
@@ -1945,7 +1946,7 @@ commands:
         as in the [HTTP API](http-api.md). `why` is the reason why it is not up, and `secrets` a hash of the check's secrets.
         With several checks, `check_secrets` has a hash for each.
         `max_weight` is the highest weight that the cluster accepts.
-        A follower with [values from a browser form](../guides/fleet.md#changes-made-in-the-browser) has `edits`, each with
+        A follower with [values from a form or a command](../guides/fleet.md#changes-made-elsewhere) has `edits`, each with
         `field`, `user`, `at` and the `former` names or owners.
         `ended_token_of` is the owner to whom an undo would give back a push token that has ended. `rules` is the
         [rules version](../operating/upgrade.md#rules-versions) in force, from version 15 on

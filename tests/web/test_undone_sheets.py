@@ -35,7 +35,7 @@ class Office:
     def upload(self, *rows: str, head: str = HEAD, **options: str) -> None:
         content = "\n".join([head, *rows]).encode()
         preview = self.operator.send("/sheet", "Show", file=("fleet.csv", content), **options)
-        assert "Changed in the browser" not in preview.text
+        assert "Changed elsewhere" not in preview.text
         assert "The sheet is applied" in self.operator.send(preview, "Apply").text
         self.cluster.now_ms += 1
 

@@ -44,7 +44,7 @@ def _edited_field(attribute: str) -> str:
 
 
 # The subject and the field that each action of the audit trail changes.
-_CHANGED: dict[str, tuple[EditSubject, str]] = {
+CHANGED_FIELDS: dict[str, tuple[EditSubject, str]] = {
     AuditAction.NAME: (EditSubject.FOLLOWER, "name"),
     AuditAction.GROUP: (EditSubject.FOLLOWER, "group"),
     AuditAction.OWNER: (EditSubject.FOLLOWER, "owner"),
@@ -153,10 +153,10 @@ def _changed(entry: AuditEntry) -> tuple[EditSubject, str, str] | None:
     action = entry.action
     if action == AuditAction.PARDON and msgspec.json.decode(entry.old) == RETIRED:
         action = AuditAction.ENROLL
-    if action not in _CHANGED or entry.act_kind == ActKind.UNDO:
+    if action not in CHANGED_FIELDS or entry.act_kind == ActKind.UNDO:
         return None
 
-    kind, field = _CHANGED[action]
+    kind, field = CHANGED_FIELDS[action]
     subject_id = entry.owner if kind == EditSubject.OWNER else entry.follower
     return kind, subject_id or "", field
 

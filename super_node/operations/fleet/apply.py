@@ -23,6 +23,7 @@ from super_node.operations.fleet.planning import make_plan
 from super_node.operations.fleet.roster import Roster, read_roster
 from super_node.operations.fleet.sheet import FleetSheet, SheetProblem
 from super_node.operations.fleet.undialable import address_problems
+from super_node.operations.fleet.undone import protect_undos
 from super_node.operations.plans import find_plan
 from super_node.raft.formatting import counted
 from super_node.runtime.asking import Asker, BatchAsker, ClusterError, NoPermissionError, parse_info
@@ -131,7 +132,10 @@ def _compare(
     roster = read_roster(cluster, advance)
 
     advance = begin_step(progress, "comparing", len(sheet.entries))
-    plan = make_plan(sheet, roster, prune=prune, answers=answers, overwrite=overwrite, advance=advance)
+    plan_for = partial(make_plan, sheet, prune=prune, answers=answers, overwrite=overwrite)
+    plan = plan_for(roster, advance=advance)
+    if protect_undos(cluster, roster, plan, begin_step(progress, "reading the audit trail")):
+        plan = plan_for(roster, advance=begin_step(progress, "comparing", len(sheet.entries)))
     if not sheet.errors:  # an invalid cell may hide an owner
         plan.errors += unmatched_answers(cluster, plan, answers)
     if plan.errors:

@@ -88,6 +88,39 @@ def test_an_old_copy_does_not_bring_back_an_account_that_a_file_has_replaced(adm
     assert admin.apply(OLD, *OVERWRITE) == {("change", "Ann"): {"account": ("ann@example.com", IBAN)}}
 
 
+@pytest.mark.parametrize(
+    ("right", "wrong"),
+    [
+        ("north,2", "south,20"),
+        ("HOST/roof", "HOST/wrong"),
+        ("ann@example.org", "ann@example.com"),
+        ("Bonn", "Kiel"),
+        ("Bob,,,,,,1\n", "Ann,,,,,,1\nMill,HOST/mill,Bob,,,,,,1\n"),
+        ("Barn,HOST/barn,Bob,,,,,,1\n", ""),
+    ],
+)
+def test_the_unchanged_file_does_not_take_back_its_undo(admin: Admin, right: str, wrong: str) -> None:
+    wrong_file = OLD.replace(right, wrong)
+    undo_after(admin, wrong_file)
+    assert all("--browser-changes" in message for message in admin.errors(wrong_file, "--prune").values())
+    assert admin.apply(wrong_file, "--prune", *KEEP) == {}
+    assert admin.apply(wrong_file, "--prune", *OVERWRITE)
+
+
+def test_a_corrected_file_applies_after_an_undo(admin: Admin) -> None:
+    wrong_file = OLD.replace("north,2", "south,20")
+    undo_after(admin, wrong_file)
+    assert admin.apply(OLD.replace("north", "south")) == {("change", "Roof"): {"group": ("north", "south")}}
+    assert [*admin.errors(wrong_file)] == [(2, None)]
+
+
+def undo_after(admin: Admin, wrong_file: str) -> None:
+    admin.cluster.run_interval()
+    admin.apply(wrong_file, "--prune")
+    admin.cluster.run_interval()
+    assert admin.cluster.command("fleet", "undo", "--yes").code == 0
+
+
 def test_an_emptied_account_can_be_entered_again(admin: Admin) -> None:
     admin.apply(OLD.replace(IBAN, ""), "--confirm", "account")
     assert admin.apply(OLD) == {("change", "Ann"): {"account": (None, IBAN)}}

@@ -6,8 +6,9 @@ from collections.abc import Iterable, Iterator
 
 from msgspec.structs import replace
 
-from super_node.ledger.enrollment.audit_actions import AuditAction
+from super_node.ledger.enrollment.audit_actions import ActKind, AuditAction
 from super_node.ledger.enrollment.edits import EditSubject
+from super_node.ledger.enrollment.fleet_replies import ListedAuditEntry
 from super_node.ledger.enrollment.owner_fields import OwnerField
 from super_node.ledger.enrollment.owner_replies import ListedOwner
 from super_node.ledger.money.corrections import CorrectedValues
@@ -115,7 +116,12 @@ def _backdate(
     A service that was added since then, and that the plan retires, earns nothing. Each correction also sets
     its values from now on, so planning again after an interruption gives the rest."""
     corrected: dict[str, CorrectedValues] = {}
-    added = _added_since(cluster, span_of(cluster, correction)[0])
+    since_ms = span_of(cluster, correction)[0]
+    entries, _ = read_audit(cluster, since_ms)
+    added = _added_since(entries, since_ms)
+    is_repeated = any(_is_part_of(entry, correction) for entry in entries)
+    free_in_steps(entries)
+
     for change in plan.changes:
         weight, group, owner, enrolled = change.terms
         if change.action == ChangeAction.RETIRE and change.id in added:
@@ -129,6 +135,16 @@ def _backdate(
         change.correction = correction.command(change.id, values)
         corrected[change.id] = values
 
+    if not corrected and not is_repeated:
+        option = worded("--from-period", page="the correction")
+        fix = worded("use `fleet correct`", page="add a correction under “Corrections”")
+        message = (
+            f"{option} matches nothing, because the file changes no weight, group or owner of an existing "
+            f"service: omit it. To backdate a change that is already applied, {fix}"
+        )
+        plan.errors.append(SheetProblem(None, None, message))
+        return corrected
+
     scope = (
         f"the correction covers {counted(len(corrected), 'service')}: those that this sheet changes. "
         "Its additions count from now on. For any other service, use `fleet correct`"
@@ -139,9 +155,14 @@ def _backdate(
     return corrected
 
 
-def _added_since(cluster: Asker, since_ms: int) -> set[str]:
+def _is_part_of(entry: ListedAuditEntry, correction: CorrectionRequest) -> bool:
+    """Return whether an earlier run of the same command may have made this entry."""
+    is_from_sheet = entry.action == AuditAction.CORRECT and entry.act_kind == ActKind.SHEET
+    return is_from_sheet and entry.new["reason"] == correction.reason
+
+
+def _added_since(entries: Iterable[ListedAuditEntry], since_ms: int) -> set[str]:
     """Return the services that were not enrolled at a moment, and have been enrolled only once since."""
-    entries, _ = read_audit(cluster, since_ms)
     added = set()
     retired = set()
     for entry in entries:
@@ -152,8 +173,6 @@ def _added_since(cluster: Asker, since_ms: int) -> set[str]:
             added.add(entry.follower)
         elif entry.action == AuditAction.RETIRE:
             retired.add(entry.follower)
-
-    free_in_steps(entries)
     return added - retired
 
 

@@ -115,6 +115,7 @@ def test_a_corrected_file_applies_after_an_undo(admin: Admin) -> None:
 
 
 def undo_after(admin: Admin, wrong_file: str) -> None:
+    admin.cluster.begin_periods()
     admin.cluster.run_interval()
     admin.apply(wrong_file, "--prune")
     admin.cluster.run_interval()

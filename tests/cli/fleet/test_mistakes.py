@@ -179,6 +179,18 @@ def test_a_rename_that_would_be_a_sale_is_refused(admin: Admin, sheet: str) -> N
     assert [*admin.errors(sheet, "--renamed-to", "Zoe")] == [(None, None)]
 
 
+def test_a_correction_that_matches_nothing_is_refused(admin: Admin) -> None:
+    admin.cluster.begin_periods()
+    admin.apply("name,weight\na,1\n")
+    admin.cluster.run_interval()
+    admin.apply("name,weight\na,2\n")
+    period = admin.cluster.machine.ledger.periods.running(admin.cluster.now_ms).name
+
+    backdated = ("--from-period", period, "a typo")
+    assert "fleet correct" in admin.errors("name,weight\na,2\nb,1\n", *backdated)[None, None]
+    assert admin.apply("name,weight\na,3\n", *backdated)
+
+
 def test_a_rename_needs_one_former_name_and_one_new_name(admin: Admin) -> None:
     admin.apply("name,owner\na,Ann\nb,Ann\nc,Bob\n")
     assert admin.errors("name,owner\na,Zoe\nb,Zoe\nc,Zoe\n", "--renamed-to", "Zoe")

@@ -846,7 +846,7 @@ commands:
       page: >-
         (string) JSON with `cursor` and `owners`. Each owner has `id`, `name`, `email`, `account`, `account_changed_at`,
         `holder`, `street`, `building`, `postcode`, `town` and `country`, and `edits` as in `FLEET LIST`. The edit
-        `former_accounts` has the owner's last eight replaced accounts.
+        `former_accounts` has the owner's last replaced accounts.
         An erased owner has `erased`, and an owner who counts as removed has `removed`
     errors: *invalid
 

@@ -159,7 +159,7 @@ _SECTIONS: dict[str, list[tuple[str, int | str, str]]] = {
         ("Text of an announcement", _size(announcement_commands.MAX_TEXT_BYTES), _REJECTED),
         (
             "Former names or owners that a file is compared with after changes in the browser",
-            edits.MAX_FORMER_NAMES,
+            edits.MAX_FORMER_VALUES,
             "The most recent one is replaced",
         ),
         (

@@ -26,9 +26,15 @@ def test_a_corrected_sheet_takes_back_the_services_that_the_wrong_sheet_has_adde
     fleet.live(3)
     assert float(fleet.earned(1)["bob"]) > 400
     sheet.write_text("name\na\nb\n")
-    run = fleet.command(
-        "fleet", "apply", sheet, "--prune", "--from-period", fleet.period(1).name, "wrong sheet"
+    options = (
+        "--prune",
+        "--browser-changes",
+        "overwrite",
+        "--from-period",
+        fleet.period(1).name,
+        "wrong sheet",
     )
+    run = fleet.command("fleet", "apply", sheet, *options)
     assert "lose their pay since then: x" in run.err and "keep what they have earned: c" in run.err
     assert [*map(float, fleet.earned(1).values())] == pytest.approx([300] * 3, abs=0.011)
     assert read_roster(fleet).followers["x"].retired

@@ -65,7 +65,7 @@ def olga(net: Network) -> Operator:
 
 def test_only_what_was_shown_is_applied(olga: Operator) -> None:
     page = olga.preview(SHEET.replace(",2", ",5"), prune="y")
-    olga.net.admin.ask("FOLLOWER", "SET", "late", "ENROLL")
+    olga.net.admin.ask("FOLLOWER", "JOIN", "late", "1.0")
     page = olga.send(page, "Apply")
     assert page.code == 422 and olga.service("roof").weight == 2 and not olga.service("late").retired
     assert olga.send(page, "Apply").code == 200 and olga.service("late").retired

@@ -35,7 +35,7 @@ class Office:
     def upload(self, *rows: str, head: str = HEAD, **options: str) -> None:
         content = "\n".join([head, *rows]).encode()
         preview = self.operator.send("/sheet", "Show", file=("fleet.csv", content), **options)
-        assert "Changed elsewhere" not in preview.text
+        assert "Changed elsewhere" not in preview.text or "overwrite_all" in options
         assert "The sheet is applied" in self.operator.send(preview, "Apply").text
         self.cluster.now_ms += 1
 
@@ -123,7 +123,7 @@ def test_a_sheet_that_changes_one_value_is_undone(office: Office, head: str, row
     assert "The sheet is undone." in outcome
     assert (office.fleet(), office.sheets()) == (before, 1)
 
-    office.upload(row, head=head)  # it was right after all
+    office.upload(row, head=head, overwrite_all="y")  # it was right after all
     assert office.sheets() == 2
 
 
@@ -131,7 +131,7 @@ def test_sheets_in_the_same_second_are_undone_one_by_one(office: Office) -> None
     fleets = []
     for account, weight in ((OTHER, 2), ("", 3)):
         fleets.append(office.fleet())
-        office.upload(f"a,Ann,{account},{weight}")
+        office.upload(f"a,Ann,{account},{weight}", confirmed="account")
     for fleet in reversed(fleets):
         office.undo()
         assert office.fleet() == fleet
@@ -146,7 +146,7 @@ def test_a_change_beside_a_sheet_is_no_part_of_it(office: Office) -> None:
 
 
 def test_a_later_account_stays_and_no_account_becomes_shared(office: Office) -> None:
-    office.upload(f"a,Ann,{OTHER},2", "b,Bob,,1")
+    office.upload(f"a,Ann,{OTHER},2", "b,Bob,,1", confirmed="account")
     office.cluster.ok("OWNER", "SET", "Bob", "ACCOUNT", ANN)
     for text in office.undo():
         assert "account of Ann stays" in text and "changed again since then stays, for Bob" in text
@@ -156,7 +156,7 @@ def test_a_later_account_stays_and_no_account_becomes_shared(office: Office) -> 
 def test_an_account_is_restored_only_after_its_preview(office: Office) -> None:
     office.upload(f"a,Ann,{OTHER},2")
     url = office.undo_page().url
-    office.upload("a,Ann,,2")
+    office.upload("a,Ann,,2", confirmed="account")
     form = office.operator.get(url)
     office.undo()
 
@@ -169,7 +169,7 @@ def test_a_removed_owner_has_no_part_in_the_payout(tmp_path: Path) -> None:
         office = Office(local)
         office.upload(*RIGHT)
         office.cluster.run_interval()
-        office.upload(f"a,Cy,{OTHER},1", RIGHT[1], "c,Cy,,1")
+        office.upload(f"a,Cy,{OTHER},1", RIGHT[1], "c,Cy,,1", sold_to="Cy")
         office.cluster.run_interval()
         office.undo()
         period = office.cluster.close_period()
@@ -367,7 +367,8 @@ def test_a_wrong_sale_shows_neither_owner_the_other_owners_values(local: LocalNe
 
 def test_everybody_is_warned_of_a_file_whose_account_is_replaced(office: Office) -> None:
     def previews() -> list[str]:
-        sheet = office.operator.send("/sheet", "Show", file=("a.csv", "\n".join([HEAD, *RIGHT]).encode()))
+        file = ("a.csv", "\n".join([HEAD, *RIGHT]).encode())
+        sheet = office.operator.send("/sheet", "Show", file=file, overwrite_all="y")
         return [sheet.text, office.undo_page().text]
 
     office.cluster.set_plan()
@@ -393,10 +394,12 @@ def test_everybody_is_warned_of_a_file_whose_account_is_replaced(office: Office)
 # --- Push tokens
 
 
-@pytest.mark.parametrize("wrong", [RIGHT[1:], (f"a,Cy,{OTHER},1", RIGHT[1])])
-def test_a_push_token_works_again(office: Office, wrong: tuple[str, ...]) -> None:
+@pytest.mark.parametrize(
+    ("wrong", "options"), [(RIGHT[1:], {"prune": "y"}), ((f"a,Cy,{OTHER},1", RIGHT[1]), {"sold_to": "Cy"})]
+)
+def test_a_push_token_works_again(office: Office, wrong: tuple[str, ...], options: dict[str, str]) -> None:
     office.give_token("a")
-    office.upload(*wrong, prune="y")
+    office.upload(*wrong, **options)
     assert not office.accepts()
 
     _, outcome = office.undo()

@@ -79,7 +79,7 @@ def _moved(
     changes: Sequence[FleetChange], roster: Roster, column: str, noun: str, values: _Values
 ) -> Iterator[SheetProblem]:
     """Yield each service that gets a value which the same file takes from another service."""
-    losers = {}
+    losers: dict[str, ListedFollower] = {}
     gains = []
     for change in changes:
         service = roster.followers[change.id]

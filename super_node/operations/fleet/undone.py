@@ -16,6 +16,8 @@ from super_node.ledger.enrollment.audit_actions import ActKind, AuditAction
 from super_node.ledger.enrollment.edit_record import Edit
 from super_node.ledger.enrollment.edits import CHANGED_FIELDS, EditSubject
 from super_node.ledger.enrollment.fleet_replies import ListedAuditEntry
+from super_node.ledger.enrollment.owner_fields import OwnerField
+from super_node.ledger.enrollment.owner_replies import ListedOwner
 from super_node.ledger.enrollment.terms import audited
 from super_node.ledger_client import LedgerClient
 from super_node.operations.fleet.plan import ChangeAction, FleetChange, FleetPlan
@@ -23,6 +25,8 @@ from super_node.operations.fleet.roster import Roster
 from super_node.runtime.asking import Asker, NoPermissionError
 
 _Subject = tuple[EditSubject, str]
+_FIELDS = CHANGED_FIELDS | {AuditAction.OWNER_REMOVE: (EditSubject.OWNER, "removed")}
+_OPPOSITES = {AuditAction.RETIRE: AuditAction.ENROLL, AuditAction.OWNER_REMOVE: AuditAction.OWNER_ADD}
 
 
 def protect_undos(cluster: Asker, roster: Roster, plan: FleetPlan, advance: Callable[[int], None]) -> bool:
@@ -30,15 +34,13 @@ def protect_undos(cluster: Asker, roster: Roster, plan: FleetPlan, advance: Call
 
     Return whether there is such an undo, so that the plan must be made again. `advance` counts entries.
     Raises ClusterError."""
-    changes = {
-        (change.kind, change.id): change for change in plan.changes if change.action != ChangeAction.ADD
-    }
-    if not changes:
+    if all(change.action == ChangeAction.ADD for change in plan.changes):
         return False
 
+    changes = {(change.kind, change.id): change for change in plan.changes}
     is_taken_back = False
     for entries in _standing_undos(cluster, advance):
-        if all(_takes_back(changes.get(_subject_of(entry)), entry) for entry in entries):
+        if all(_takes_back(changes.get(_subject_of(entry)), entry, roster) for entry in entries):
             is_taken_back = True
             for entry in entries:
                 _add_edit(roster, entry)
@@ -52,10 +54,9 @@ def _standing_undos(cluster: Asker, advance: Callable[[int], None]) -> list[list
     with suppress(NoPermissionError):
         for page in LedgerClient(cluster).fleet.audit_pages():
             for entry in page.entries:
-                if entry.action not in CHANGED_FIELDS:
+                if entry.action not in _FIELDS:
                     continue
-                is_enrollment = entry.action in (AuditAction.ENROLL, AuditAction.RETIRE)
-                field = (_subject_of(entry), AuditAction.ENROLL if is_enrollment else entry.action)
+                field = (_subject_of(entry), _OPPOSITES.get(entry.action, entry.action))
                 if field not in seen and entry.act_kind == ActKind.UNDO:
                     undos[entry.act].append(entry)
                 seen.add(field)
@@ -64,18 +65,22 @@ def _standing_undos(cluster: Asker, advance: Callable[[int], None]) -> list[list
 
 
 def _subject_of(entry: ListedAuditEntry) -> _Subject:
-    kind, _ = CHANGED_FIELDS[entry.action]
+    kind, _ = _FIELDS[entry.action]
     return kind, (entry.owner if kind == EditSubject.OWNER else entry.follower) or ""
 
 
-def _takes_back(change: FleetChange | None, entry: ListedAuditEntry) -> bool:
+def _takes_back(change: FleetChange | None, entry: ListedAuditEntry, roster: Roster) -> bool:
     """Return whether a change sets the value that an entry has replaced."""
     if change is None:
         return False
 
     match entry.action:
-        case AuditAction.RETIRE:
-            return change.action == ChangeAction.ENROLL
+        case AuditAction.RETIRE:  # a retired service and a removed owner keep the wrong file's values
+            return change.action == ChangeAction.ENROLL and not change.fields
+        case AuditAction.OWNER_REMOVE:
+            details = {field: new or "" for field, (_, new) in change.fields.items()}
+            added = replace(ListedOwner(change.id), **details)
+            return all(field.of(added) == field.of(roster.owners[change.id]) for field in OwnerField)
         case AuditAction.ENROLL:
             return change.action == ChangeAction.RETIRE
         case AuditAction.OWNER:
@@ -88,13 +93,13 @@ def _takes_back(change: FleetChange | None, entry: ListedAuditEntry) -> bool:
         case AuditAction.OWNER_ADDRESS:
             return any(part in change.fields for part in entry.old or entry.new)
 
-    _, field = CHANGED_FIELDS[entry.action]
+    _, field = _FIELDS[entry.action]
     return field in change.fields and change.fields[field][1] == entry.old
 
 
 def _add_edit(roster: Roster, entry: ListedAuditEntry) -> None:
     kind, subject_id = _subject_of(entry)
-    _, field = CHANGED_FIELDS[entry.action]
+    _, field = _FIELDS[entry.action]
     edit = Edit(field, entry.user, entry.at)
     if kind == EditSubject.OWNER:
         owner = roster.owners[subject_id]

@@ -114,6 +114,13 @@ def test_a_corrected_file_applies_after_an_undo(admin: Admin) -> None:
     assert [*admin.errors(wrong_file)] == [(2, None)]
 
 
+def test_undone_additions_return_only_if_the_file_was_corrected(admin: Admin) -> None:
+    wrong_file = OLD + "Mill,HOST/mill,Cy,cy@example.org,,,,,1\n"
+    undo_after(admin, wrong_file)
+    assert [*admin.errors(wrong_file)] == [(4, None)]
+    assert ("enroll", "Mill") in admin.apply(wrong_file.replace("cy@", "cyril@"))
+
+
 def undo_after(admin: Admin, wrong_file: str) -> None:
     admin.cluster.begin_periods()
     admin.cluster.run_interval()

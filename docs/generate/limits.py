@@ -158,9 +158,9 @@ _SECTIONS: dict[str, list[tuple[str, int | str, str]]] = {
         ("Public announcements", announcements.MAX_ANNOUNCEMENTS, "The oldest is removed"),
         ("Text of an announcement", _size(announcement_commands.MAX_TEXT_BYTES), _REJECTED),
         (
-            "Former names or owners that a file is compared with after changes in the browser",
+            "Former names, owners or accounts that a file is compared with",
             edits.MAX_FORMER_VALUES,
-            "The most recent one is replaced",
+            "The latest name or owner, or the oldest account, is dropped",
         ),
         (
             "Corrections of one service by `fleet correct`, in the kept periods",

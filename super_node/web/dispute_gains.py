@@ -14,7 +14,7 @@ from super_node.web.earnings import Earnings
 from super_node.web.pages import PageError
 from super_node.web.visit import visit
 
-PATIENCE_S = 1.0  # for the result of a payout
+PATIENCE_S = 1.0  # for the amounts, which a page can do without
 
 
 def gain_in_words(dispute: ListedRequest, earnings: Earnings) -> str:

@@ -13,7 +13,7 @@ from super_node.ledger.money.payments import UNOWNED
 from super_node.ledger.money.period_replies import ListedPeriod
 from super_node.ledger.points.payout_replies import PayoutDescription
 from super_node.ledger_client import LedgerClient
-from super_node.operations.books import choose_currency, owner_id
+from super_node.operations.books import choose_currency, owner_id, zone_of_books
 from super_node.operations.payouts import payment_files, runs
 from super_node.operations.payouts.back_pay import back_pay_as_owed
 from super_node.operations.payouts.concern import Concern, ConcernCode, warning
@@ -57,7 +57,7 @@ def pay_owed(
     warnings: list[Concern] = []
     if existing and existing.complete_at:
         payout = runs.settle_payments(cluster, name, progress, paid_on) if mark_paid else existing
-        run = runs.of_existing(payout)
+        run = runs.of_existing(payout, zone_of_books(cluster))
         plan = frozen_plan(payout)
     else:
         selected = _ids(cluster, owners)

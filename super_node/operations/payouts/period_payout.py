@@ -28,6 +28,7 @@ from super_node.ledger.money.period_replies import ListedPeriod
 from super_node.ledger.money.periods import PeriodState
 from super_node.ledger.points.payout_replies import ClaimedPoints, PayoutDescription
 from super_node.ledger_client import LedgerClient
+from super_node.operations.books import zone_of_books
 from super_node.operations.forecast import Forecast, Scenario
 from super_node.operations.payouts import partial_periods, payment_files, runs, token_accounts
 from super_node.operations.payouts.concern import Concern, ConcernCode, warning
@@ -202,7 +203,7 @@ def pay_period(
         ]
         precomputed = None
         payout = runs.settle_payments(cluster, name, progress, paid_on) if mark_paid else existing
-        run = runs.of_existing(payout)
+        run = runs.of_existing(payout, zone_of_books(cluster))
 
     # Only the frozen plan counts from here on: another run may have begun the payout under another plan.
     plan = frozen_plan(payout)

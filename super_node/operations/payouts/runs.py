@@ -5,7 +5,7 @@ from __future__ import annotations
 import hashlib
 import secrets
 from collections.abc import Callable, Sequence
-from datetime import date
+from datetime import date, tzinfo
 from enum import StrEnum
 from typing import NamedTuple
 
@@ -15,7 +15,7 @@ from super_node.ledger.money.payment_states import PaymentState
 from super_node.ledger.points.payout_replies import ClaimBatch, ClaimedPoints, PayoutDescription, PayoutStatus
 from super_node.ledger_client import LedgerClient
 from super_node.ledger_client.reward import all_batches
-from super_node.operations.books import noon_of_sending
+from super_node.operations.books import day_of, noon_of_sending
 from super_node.operations.payouts.lookups import totals_of
 from super_node.operations.payouts.periods import period_name
 from super_node.pay.compute import PayoutResult
@@ -84,10 +84,11 @@ def after_start(payout: PayoutDescription, run_id: str) -> Run:
     return of_existing(payout)
 
 
-def of_existing(payout: PayoutDescription) -> Run:
-    """Return the state in which a run finds an existing payout."""
+def of_existing(payout: PayoutDescription, zone: tzinfo | None = None) -> Run:
+    """Return the state in which a run finds an existing payout. zone: of the books, which count in days."""
     if payout.state == PayoutStatus.PAID:
-        note = f"paid since {utc_minute(payout.paid_at)}, nothing taken now"
+        since = day_of(payout.paid_at, zone) if zone and payout.paid_at else utc_minute(payout.paid_at)
+        note = f"paid since {since}, nothing taken now"
         return Run(RunState.PAID, payout.paid_at, note, repeated=True)
 
     if payout.state == PayoutStatus.INTERRUPTED:

@@ -22,8 +22,7 @@ from super_node.operations.fleet.maintenance import still_down
 from super_node.operations.fleet.undialable import address_problems
 from super_node.operations.request_costs import account_effect, dispute_costs
 from super_node.runtime.asking import ClusterError
-from super_node.web.computations import PATIENCE_S
-from super_node.web.dispute_gains import gain_in_words
+from super_node.web.dispute_gains import PATIENCE_S, gain_in_words
 from super_node.web.evidence import evidence
 from super_node.web.forms import Form, done, one_line, refusals, refuse, show
 from super_node.web.owners import OWNERS

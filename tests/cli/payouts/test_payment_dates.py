@@ -139,7 +139,7 @@ def test_a_payout_after_a_restore_may_stand_for_a_lost_payout(tmp_path: Path) ->
 
 def test_the_lists_invent_no_time_of_day(office: Office) -> None:
     office.run("payout", "first", "--paid", *ON)
-    for command in (("money", "payments"), ("payouts",)):
+    for command in (("money", "payments"), ("payouts",), ("payout", "first")):
         printed = office.run(*command).out
         assert "2030-12-30" in printed and "12:00" not in printed
 

@@ -516,7 +516,7 @@ commands:
     notes: >-
       From the next interval on, every voting node probes the service once per turn, and the majority decides the
       outcome. The command replaces any previous check, and readmits a follower that has left or is retired. It does not
-      lift a ban. After `FOLLOWER CHECK name OFF`, the follower must send reports.
+      lift a ban. After `FOLLOWER CHECK name OFF`, the follower must send reports, and has a day for the first.
       A check that would be misread is refused, and so is an IP address that `checks.networks` does not allow.
       [Check a service](../guides/health-checks.md) lists the types and the options that each type takes.
     arguments:

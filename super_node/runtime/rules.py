@@ -194,7 +194,7 @@ class Rules(IntEnum):
 
     KEPT_FOR_UNDO = 15  # an undo restores a check's secrets, and the access and address that a transfer ends
     UNDONE_OWNERS = 15  # an undo can leave a service without an owner
-    AWAITED_REPORTS = 15  # a self-reporting service that an undo enrolls again has a day for its first report
+    AWAITED_REPORTS = 15  # after an undo or the removal of its check, a service has a day to report
     UNDONE_ACCOUNTS = 15  # an account that an undo has restored does not count as changed
 
 

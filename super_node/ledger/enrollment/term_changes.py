@@ -11,6 +11,7 @@ from super_node.ledger.enrollment.audit_actions import ActKind, AuditAction
 from super_node.ledger.enrollment.followers import Follower
 from super_node.ledger.enrollment.replaced import FormerCheck
 from super_node.ledger.enrollment.terms import Terms, audited, hides_a_part
+from super_node.ledger.measurement import first_reports
 from super_node.ledger.measurement.check_types import Check
 from super_node.ledger.money import cuts
 from super_node.ledger.state import Context, Ledger
@@ -31,6 +32,9 @@ def set_terms(ledger: Ledger, context: Context, follower: Follower, **changes: A
                 _keep_for_undo(ledger, context, follower, old_value)
 
     put_terms(ledger, context, follower, **changes)
+    has_lost_check = before.check and not ledger.terms.of(follower.id).check
+    if has_lost_check and context.rules >= Rules.AWAITED_REPORTS:
+        first_reports.await_report(ledger, context, follower)
 
 
 def _keep_for_undo(ledger: Ledger, context: Context, follower: Follower, check: Check) -> None:

@@ -1,4 +1,4 @@
-"""Excuses a self-reporting service between an undo and its next report, because its program was refused.
+"""Excuses a service until its first report after an undo, or after its last check was removed.
 
 `Ledger.awaited` has each such service's id, with the time from which its silence is downtime again.
 """
@@ -13,7 +13,7 @@ from super_node.ledger.measurement.intervals import OpenInterval
 from super_node.ledger.measurement.uptime import DOWN
 from super_node.ledger.state import Context, Ledger
 
-EXCUSE = "waiting for its first report since an undo; start its reporting program if it has exited"
+EXCUSE = "waiting for its first report since an undo or the removal of its check; start its reporting program"
 
 
 def await_report(ledger: Ledger, context: Context, follower: Follower) -> None:

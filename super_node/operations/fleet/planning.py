@@ -5,7 +5,7 @@ Each change is one atomic, idempotent command. After any prefix of them, plannin
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterable, Iterator
+from collections.abc import Callable, Collection, Iterator
 
 import msgspec
 
@@ -338,21 +338,24 @@ def _fleet_columns(columns: Collection[str]) -> tuple[bool, bool]:
     return "url" in columns, "name" in columns and ("owner" in columns or "owner id" in columns)
 
 
-def _warn_of_missing_urls(plan: FleetPlan, changes: Iterable[FleetChange]) -> None:
-    """Warn once about new rows without a URL, because a note below the table looks like such a row."""
-    additions = [change for change in changes if change.action == ChangeAction.ADD]
-    without_url = [change for change in additions if not change.check]
-    if not without_url or plan.errors:
+def _warn_of_missing_urls(plan: FleetPlan, changes: Collection[FleetChange]) -> None:
+    """Warn once about new rows without a URL, because a note below the table looks like such a row, and once
+    about the services that lose their URL."""
+    if plan.errors:
         return
 
-    first = without_url[0]
-    others = f" (and {len(without_url) - 1:,} more)" if len(without_url) > 1 else ""
+    added = [change for change in changes if change.action == ChangeAction.ADD and not change.check]
+    emptied = [change for change in changes if "url" in change.fields and not change.check]
     fix = worded("run `super-node fleet push NAME`", page="choose “Push reports” on its page")
-    message = (
-        f"{first.name!r}{others} is new and has no URL, so it must send its own reports and is down "
-        f"until then: to get a cron line, {fix}"
-    )
-    plan.warnings.append(SheetProblem(first.row, None, message))
+    for without_url, problem in (
+        (added, "is new and has no URL, so it must send its own reports and is down until then"),
+        (emptied, "loses its URL, so it must begin to send its own reports within a day"),
+    ):
+        if without_url:
+            first = without_url[0]
+            others = f" (and {len(without_url) - 1:,} more)" if len(without_url) > 1 else ""
+            message = f"{first.name!r}{others} {problem}: to get a cron line, {fix}"
+            plan.warnings.append(SheetProblem(first.row, None, message))
 
 
 def _plan_follower(plan: FleetPlan, row: _MatchedRow, roster: Roster) -> FleetChange:

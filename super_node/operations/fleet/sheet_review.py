@@ -37,6 +37,12 @@ _TITLES: dict[tuple[EditSubject, str], str] = {
     ),
     (EditSubject.FOLLOWER, _MISSING): "Services that are missing from the sheet and stay enrolled",
 }
+# The sections that can change an existing owner's pay, or who receives it.
+_MARKED_PARTS: dict[EditSubject, tuple[str, ...]] = {
+    EditSubject.OWNER: (OwnerField.ACCOUNT, OwnerField.EMAIL, OwnerField.NAME),
+    EditSubject.FOLLOWER: ("owner", COUNT, ChangeAction.RETIRE, ChangeAction.ENROLL, ChangeAction.CHANGE),
+}
+MARKED_TITLES = {title for (kind, part), title in _TITLES.items() if part in _MARKED_PARTS[kind]}
 
 
 class ReviewLine(NamedTuple):

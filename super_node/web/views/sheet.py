@@ -38,7 +38,7 @@ from super_node.operations.fleet.sheet import (
     parse_factor,
     read_sheet,
 )
-from super_node.operations.fleet.sheet_review import review_file, sections_of, summary
+from super_node.operations.fleet.sheet_review import MARKED_TITLES, review_file, sections_of, summary
 from super_node.runtime.asking import NoPermissionError
 from super_node.runtime.progress import begin_step
 from super_node.runtime.threads import free_in_steps
@@ -179,6 +179,7 @@ def _review(form: SheetForm, name: str, content: bytes) -> Response:
         fix = "or confirm the changes below" if has_questions else "and upload it again"
         refuse(form, None, f"The sheet has errors, and is not applied. Correct them, {fix}.")
     form.shown.data = plan.digest()
+    sections = {} if plan.errors else sections_of(plan, prune=prune)
     return show(
         "sheet.html",
         form=form,
@@ -186,7 +187,8 @@ def _review(form: SheetForm, name: str, content: bytes) -> Response:
         plan=plan,
         headers=sheet.headers,
         conflicts=sorted(plan.conflicts, key=lambda conflict: conflict.edit.field != OwnerField.ACCOUNT),
-        sections={} if plan.errors else sections_of(plan, prune=prune),
+        sections=sections,
+        marked=[title for title in sections if title in MARKED_TITLES],
         summary=summary(plan, prune=prune),
         answers=_answers(),
         labels=_ANSWER_LABELS,

@@ -12,6 +12,7 @@ from super_node.operations.fleet.roster import Roster, read_roster
 from tests.cli.fleet.fleet_support import Admin
 from tests.support.examples import examples
 from tests.support.local_cluster import LocalCluster
+from tests.support.local_network import LocalNetwork
 
 Sheet = list[dict[str, str]]
 
@@ -60,6 +61,37 @@ def test_an_emptied_cell_is_refused_until_its_column_is_confirmed(admin: Admin, 
     assert [*admin.errors(sheet)] == [(2, column)]
     assert admin.errors(sheet, "--confirm", "owner")
     assert admin.apply(sheet, "--confirm", column)
+
+
+@pytest.mark.parametrize("way", ["sheet", "form", "command"])
+def test_a_service_without_its_url_has_a_day_for_its_first_report(local: LocalNetwork, way: str) -> None:
+    cluster = local.cluster
+    cluster.add_fleet()
+    cluster.run_interval()
+    if way == "sheet":
+        admin = Admin(local.config.parent, cluster)
+        assert "fleet push" in admin.run("name,url\nroof,\n", "--confirm", "url").err
+    elif way == "form":
+        assert "within a day" in local.visitor("operator").send("/services/roof/edit", "Save", url="").text
+    else:
+        cluster.ok("FOLLOWER", "CHECK", "roof", "OFF")
+
+    healths = []
+    for _ in range(5):  # eight hours each
+        cluster.run_interval(down=["roof"])
+        healths.append(read_roster(cluster).followers["roof"].health)
+    assert "down" not in healths[:3] and healths[-1] == "down"
+
+
+def test_the_page_asks_for_the_same_confirmation_and_marks_the_change(local: LocalNetwork) -> None:
+    operator = local.visitor("operator")
+    Admin(local.config.parent, local.cluster).apply(text_of(FLEET))
+    refused = operator.send("/sheet", "Show", file=("fleet.csv", b"name,weight\nroof,3\nbarn,7\n"))
+    assert (refused.code, "Changed on purpose" in refused.text) == (422, True)
+
+    preview = operator.send(refused, "Update the preview", confirmed="weight")
+    assert "Changed services (2)" in preview.links
+    assert "The sheet is applied" in operator.send(preview, "Apply").text
 
 
 def test_an_emptied_owner_is_refused(admin: Admin) -> None:

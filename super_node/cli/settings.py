@@ -98,7 +98,7 @@ def _text(value: Any) -> str:
 def _origin(row: SettingRow) -> str:
     if row.at is None:
         return row.source
-    user = "" if row.user == CONFIG_USER else f" by {user_label(row.user)}"
+    user = "" if row.user is None or row.user == CONFIG_USER else f" by {user_label(row.user)}"
     return f"{row.source}{user}, {utc_minute(row.at)}"
 
 

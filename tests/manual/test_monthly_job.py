@@ -107,6 +107,19 @@ def test_the_job_does_not_fall_back_on_an_older_month(
     assert stopped.code == 1 and "2027-12" in stopped.err and payouts(local) == ["November"]
 
 
+def test_the_job_writes_no_file_before_an_approval(local: LocalNetwork) -> None:
+    assert local.run("settings", "set", "payouts.approval", "true").code == 0
+    assert local.run("payout", "December", "--period", local.cluster.close_period()).code == 0
+    tina = local.visitor("treasurer", user="tina")
+    tina.send("/payouts/payout?name=December", "Approve")
+    assert local.run("payout", "December", "--sepa", "december.xml").code == 0
+
+    local.cluster.close_period()
+    assert job(local).code == 1 and payouts(local)[-1] == "2028-01" and not written()
+    local.visitor("treasurer", user="tina").send("/payouts/payout?name=2028-01", "Approve")
+    assert job(local).code == 0 and written() == ["2028-01.xml"]
+
+
 def test_a_format_that_nobody_needs_is_no_concern(local: LocalNetwork) -> None:
     local.cluster.close_period()
     assert job(local, "--paypal", "{period}.csv").code == 0 and written() == ["2027-12.xml"]

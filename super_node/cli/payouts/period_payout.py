@@ -44,7 +44,7 @@ from super_node.operations.payouts.payment_files import Export, FileRequest
 from super_node.operations.payouts.period_payout import PeriodPayout, pay_period, with_books
 from super_node.operations.payouts.periods import period_name
 from super_node.operations.payouts.review import read_payout
-from super_node.operations.payouts.runs import fingerprint
+from super_node.operations.payouts.runs import check_period, fingerprint
 from super_node.operations.payouts.statements import assemble_statements
 from super_node.operations.settings import Shared, read_if_possible
 from super_node.pay.currency_units import display
@@ -100,6 +100,7 @@ def run(
     Raises the errors of pay_period, DeclinedError, SpreadsheetError and StatementError."""
     name, request = options.name, payment_files.requested(options)
     if options.unattended and options.dry_run and existing and existing.complete_at:
+        check_period(existing, options.period)
         _preview_unattended_repeat(cluster, settings, request, existing)
         return
     kind = "dry run of payout" if options.dry_run else "payout"

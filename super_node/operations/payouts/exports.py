@@ -225,7 +225,7 @@ def _check_copy(
 
 def _refuse_paid_formats(cluster: Asker, payout: PeriodPayout, request: FileRequest) -> None:
     """Raise PaymentFileError if a requested format was exported, and has only paid payments left."""
-    paid = []
+    paid: list[ListedPayment] = []
     paid_formats = []
     for format_name in request.names:
         exported = _exported_in(payout, format_name)

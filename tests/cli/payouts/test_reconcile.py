@@ -283,6 +283,19 @@ def test_only_a_reissue_has_a_new_message_id(office: Office) -> None:
     assert len(read(office, replace(DEBIT_FILE, file_id=second))["changes"]) == 2
 
 
+@pytest.mark.parametrize(("rejection", "returned"), [(REJECT_FILE, {"ann", "bob"}), (REJECT_BOB, {"bob"})])
+def test_the_rejection_of_a_reissued_file_is_matched(
+    office: Office, rejection: BankReport, returned: set[str]
+) -> None:
+    office.pay("first", "--sepa", "second.xml", "--reissue")
+    assert read(office, replace(rejection, file_id=FILE))["unmatched"]  # the reissue may still be executed
+    assert payments(office, "first") == EXPORTED
+
+    reissued = ElementTree.parse("second.xml").findtext(".//{*}MsgId", "")
+    assert not read(office, replace(rejection, file_id=reissued))["unmatched"]
+    assert payments(office, "first") == EXPORTED | dict.fromkeys(returned, "returned")
+
+
 @pytest.mark.parametrize("content", [None, "owner,amount", '<!DOCTYPE a [<!ENTITY b "c">]><Document/>'])
 def test_another_file_is_refused_by_name(office: Office, content: str | None) -> None:
     if content is not None:

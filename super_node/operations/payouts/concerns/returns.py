@@ -41,14 +41,16 @@ def of_draft(scope: Scope, draft: Draft) -> Iterator[Concern]:
 
 
 def _returned_since(scope: Scope, serial: int, accounts: Mapping[str, str]) -> dict[str, str]:
-    """Return those of these accounts from which an earlier payout's payment came back after a transaction."""
+    """Return the accounts whose last payment is an earlier payout's, and came back after a transaction."""
     earlier = {payout.name for payout in scope.in_any_currency}
     returned = [payment for payment in _returned(scope, set(accounts.values())) if payment.payout in earlier]
     if not returned:
         return {}
 
     serials = _serials_of_returns(scope, serial)
-    failed = {payment.account for payment in returned if payment.id in serials}
+    latest = _latest_payments(scope, {payment.account for payment in returned})
+    came_back = {payment.id for payment in returned if payment.id in serials}
+    failed = {account for account, payment in latest.items() if payment.id in came_back}
     return {owner: account for owner, account in accounts.items() if account in failed}
 
 

@@ -248,8 +248,7 @@ def _reopen(cluster: Asker, _settings: Settings, options: argparse.Namespace) ->
 def _print_still_paid(cluster: Asker, payout: str) -> None:
     paid = [payment for payment in books.list_payments(cluster, payout) if payment.state == PaymentState.PAID]
     if paid:
-        named = abridged([f"{payment.owner} ({payment.file or 'no file'})" for payment in paid])
-        print(printable(f"still paid: {named}"))
+        print(f"still paid: {abridged([payment.owner for payment in paid])}")
 
 
 def _account(cluster: Asker, _settings: Settings, options: argparse.Namespace) -> None:

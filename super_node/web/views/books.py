@@ -257,7 +257,7 @@ def _outcomes(payment: ListedPayment) -> dict[_PaymentChoice, str]:
 
 def _undo_all_label(payment: ListedPayment) -> str:
     if payment.file:
-        return f"Undo all in its file: {payment.file} was not executed"
+        return "Undo all in its file: that file was not executed"
     return "Undo all that were sent the same way: they were marked as paid by mistake"
 
 

@@ -253,6 +253,7 @@ def payout() -> Response:
         "money/stopped.html",
         known=description,
         warnings=warnings,
+        has_files=bool(books and books.exports),
         paged=searched(payments, attrgetter("owner")),
         name_of=owner_label,
         stories=PaymentStories(visit.cluster),

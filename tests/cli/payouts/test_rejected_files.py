@@ -262,6 +262,17 @@ def test_the_audit_copy_has_the_files_as_they_were_sent(local: LocalNetwork) -> 
         assert not first_cell.startswith(("<", "erc20", "token_type"))
 
 
+def test_an_undone_payout_has_an_audit_copy_with_its_replaced_file(local: LocalNetwork) -> None:
+    ok(local, "payout", "second", "--period", local.cluster.close_period(), "--sepa", "1.xml")
+    ok(local, "payout", "second", "--sepa", "2.xml", "--reissue")
+    ok(local, "payout", "second", "--undo", "--yes")
+
+    tess = local.visitor("treasurer")
+    copy = tess.get(tess.get("/payouts/payout?name=second").links["Download an audit copy"]).body.decode()
+    hashes = [hashlib.sha256(Path(name).read_bytes()).hexdigest() for name in ("1.xml", "2.xml")]
+    assert re.findall(r"SHA-256: (\w+)", copy) == hashes and copy.count("replaced") == 1
+
+
 def test_the_audit_copy_makes_no_payout_and_replaces_no_file(local: LocalNetwork) -> None:
     sent = Path("first.sepa").read_bytes()
     refused(local, "payout", "first", "--audit-copy", "first.sepa")

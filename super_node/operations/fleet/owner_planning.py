@@ -199,9 +199,14 @@ def _plan_owner(
 
 def _refuse_incomplete_address(plan: FleetPlan, row: int, owner: ListedOwner) -> None:
     address = Address(**{field.value: field.of(owner) for field in ADDRESS_COLUMNS.values()})
-    if address != Address() and address.lacking:
+    if address == Address() or not address.lacking:
+        return
+
+    column = f"owner {address.lacking[0]}"
+    is_invalid = any((error.row, error.column) == (row, column) for error in plan.errors)
+    if not is_invalid:
         message = "is missing: give a town and a country, or clear the whole postal address"
-        plan.errors.append(SheetProblem(row, f"owner {address.lacking[0]}", message))
+        plan.errors.append(SheetProblem(row, column, message))
 
 
 def _erased_owner(owner: _OwnerInFile, roster: Roster) -> ListedOwner | None:

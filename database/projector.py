@@ -65,6 +65,7 @@ REMINDER_S = 60.0  # how often to log a failure that needs an operator, so that 
 # operator may still be restoring or deleting data in MongoDB. If a recheck finds documents missing, the
 # delays start over.
 RECHECK_DELAYS_S = (1.0, 5.0, 60.0)
+MIN_CHUNK_ROWS = 50  # each timeout halves the size of a request, down to this, until MongoDB has caught up
 IDLE_SLEEP_S = 0.02  # keeps the thread from spinning if the source returns None at once
 
 
@@ -152,6 +153,7 @@ class Projector:
         self._is_enabled = is_enabled
         self._on_disabled = on_disabled
         self._pauses = pauses
+        self._max_chunk_rows = chunk_rows
         self._chunk_rows = chunk_rows
         self._poll_s = poll_s
         self._foreign_confirm_s = foreign_confirm_s
@@ -233,9 +235,9 @@ class Projector:
                 self._database_name,
                 self._cluster_name,
                 self._node_id,
-                chunk_rows=self._chunk_rows,
                 keep_going=self._may_write,
             )
+        self._writer.chunk_rows = self._chunk_rows
         return self._writer
 
     def _may_write(self) -> bool:
@@ -278,6 +280,7 @@ class Projector:
 
             batch = self._source.pull(self._rewrite_position, self._poll_s)
             if batch is None:
+                self._chunk_rows = self._max_chunk_rows
                 self._watch_checkpoint(writer)
             elif not self._write(writer, batch):
                 return IDLE_SLEEP_S
@@ -560,6 +563,11 @@ class Projector:
 
     def _failed(self, error: Exception) -> float:
         """Report that MongoDB is unreachable or rejects a write. Return for how many seconds to sleep."""
+        errors = driver.errors
+        is_slow = isinstance(error, errors.PyMongoError) and error.timeout
+        if is_slow and not isinstance(error, errors.ServerSelectionTimeoutError):
+            self._chunk_rows = min(self._chunk_rows, max(self._chunk_rows // 2, MIN_CHUNK_ROWS))
+
         fault = fault_of(error, self._client)
         self._report(fault.state, f"MongoDB at {self._address} {fault.description} – {fault.fix}")
         return self._back_off()

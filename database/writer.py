@@ -173,7 +173,7 @@ class LedgerWriter:
         self._projection = self._database["projection"]
         self._cluster_name = cluster_name
         self._node_id = node_id
-        self._chunk_rows = chunk_rows
+        self.chunk_rows = chunk_rows
         self._keep_going = keep_going
 
     def ensure_indexes(self, intervals_ttl_days: int, *, is_inherited: bool = False) -> None:
@@ -349,7 +349,7 @@ class LedgerWriter:
         self._write_missing_rows(followers, ())
 
         days = chain.from_iterable(_paused_days(follower, pauses) for follower in followers if follower.daily)
-        while documents := list(islice(days, self._chunk_rows)):
+        while documents := list(islice(days, self.chunk_rows)):
             if not self._keep_going():
                 raise InterruptedWriteError
             self._write_missing(self._database["paused_days"], documents)
@@ -454,10 +454,10 @@ class LedgerWriter:
     # --- One chunk ---
 
     def _chunks[T](self, rows: Sequence[T]) -> Iterator[Sequence[T]]:
-        for start in range(0, len(rows), self._chunk_rows):
+        for start in range(0, len(rows), self.chunk_rows):
             if not self._keep_going():
                 raise InterruptedWriteError
-            yield rows[start : start + self._chunk_rows]
+            yield rows[start : start + self.chunk_rows]
 
     def _similar_chunks(self, followers: Sequence[Follower]) -> Iterator[Sequence[Follower]]:
         """Yield chunks whose documents have the same fields.

@@ -11,7 +11,7 @@ from unittest import mock
 
 import pytest
 from pymongo import monitoring
-from pymongo.errors import AutoReconnect
+from pymongo.errors import AutoReconnect, NetworkTimeout
 
 from super_node.database.client import new_client
 from super_node.database.documents import retention_days
@@ -72,6 +72,21 @@ def test_a_failed_import_of_pymongo_is_repeated(server: Any, name: str, projecto
         projector.start()
         eventually(lambda: projector.state == "refused", "the failure is reported")
     eventually(lambda: caught_up(model) and projector.state == "ok", "everything is projected")
+
+
+def test_a_slow_mongodb_gets_smaller_requests(server: Any, name: str, projectors: Projectors) -> None:
+    write_rewards = LedgerWriter.write_rewards
+
+    def slowly(writer: LedgerWriter, followers: Any) -> int:
+        if writer.chunk_rows > 300:
+            raise NetworkTimeout("timed out")
+        return write_rewards(writer, followers)
+
+    model = Model()
+    model.close_interval()
+    with mock.patch.object(LedgerWriter, "write_rewards", slowly):
+        projectors(NodeSource(model), server.uri, name).start()
+        eventually(lambda: caught_up(model), "everything is projected")
 
 
 def test_mongodb_follows_the_ledger(client: Any, server: Any, name: str, projectors: Projectors) -> None:

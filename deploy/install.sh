@@ -137,8 +137,8 @@ install_files() {
   systemctl daemon-reload
 }
 
-# A node that boots with a wrong clock can close pay periods for good. time-sync.target delays the node only if a
-# wait service is enabled. That service may wait for ever, so it requires a time service that is seen to work.
+# A node that boots with a wrong clock can close pay periods for good. The unit's wait-for-clock delays the node only if
+# a wait service is enabled. A single node may then wait for ever, so it requires a time service that is seen to work.
 wait_for_clock_at_boot() {
   [ "$(timedatectl show --value --property NTPSynchronized 2>/dev/null)" = yes ] || return 0
   for pair in systemd-timesyncd:systemd-time-wait-sync chronyd:chrony-wait ntpsec:ntpsec-wait; do

@@ -60,6 +60,7 @@ GROUPS = {
     },
     "internal": {
         "update-caddy": ("cli.setup.caddy", "update Caddy's site; only systemd runs this"),
+        "wait-for-clock": ("cli.wait_for_clock", "delay a node at boot; only systemd runs this"),
     },
 }
 COMMANDS = {name: command for group in GROUPS.values() for name, command in group.items()}

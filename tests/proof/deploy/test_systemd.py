@@ -257,3 +257,27 @@ def test_a_node_outlives_the_mount_of_its_backups(machine: Machine) -> None:
     machine.type(prepare)
     eventually(lambda: machine.type(backups), "a backup on the late mount", 4 * GAP_S)
     assert unit(machine, 1, "MainPID") == pid
+
+
+def test_without_a_time_server_members_start_and_a_single_node_waits(machine: Machine) -> None:
+    """The container has the uptime of its host, so a member's three minutes are over or end soon."""
+    install_all(machine)
+    machine.write(
+        "/etc/systemd/system/time-wait.service",
+        "[Unit]\nBefore=time-sync.target\nWants=time-sync.target\n"
+        "[Service]\nType=oneshot\nExecStart=/bin/sleep infinity\n",
+    )
+    machine.type("systemctl daemon-reload; systemctl start --no-block time-wait")
+    machine.type("systemctl restart super-node@1 super-node@2 super-node@3")
+    assert "no time server answers" in log_of(machine, 1)
+    eventually(lambda: machine.type(f"{OPERATOR} status"), "a healthy cluster")
+
+    machine.type("systemctl stop super-node@1 super-node@2 super-node@3; rm -r /var/lib/super-node/*")
+    node = "{id: 1, host: 127.0.0.1, raft_port: 7101, client_port: 7201, http_port: 7301}"
+    machine.write("/etc/super-node/config.yaml", f"cluster: {{nodes: [{node}]}}\n")
+    machine.type("systemctl start --no-block super-node@1")
+    eventually(lambda: log_of(machine, 1).count("waiting for a time server") == 2, "the wait")
+    assert unit(machine, 1, "SubState") == "start-pre"
+    machine.type("systemctl stop time-wait")
+    eventually(lambda: unit(machine, 1, "SubState") == "running", "the start")
+    assert log_of(machine, 1).count("no time server answers") == 1

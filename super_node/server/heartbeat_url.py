@@ -113,7 +113,7 @@ def _is_measuring(ledger: Ledger, now_ms: int) -> bool:
 class _WithinTls(urllib.request.HTTPRedirectHandler):
     """Follows no redirect out of TLS, because the URL is a secret, which the new URL may repeat."""
 
-    def redirect_request(self, request: urllib.request.Request, *response: Any) -> Any:  # type: ignore[override]
+    def redirect_request(self, request: urllib.request.Request, *response: Any) -> Any:
         redirected = super().redirect_request(request, *response)
         if redirected is not None and request.type == "https" and redirected.type != "https":
             response[0].close()

@@ -54,7 +54,7 @@ def test_an_invalid_detail_is_refused(admin: Admin, text: str, column: str) -> N
 def test_an_invalid_country_is_not_also_called_missing(admin: Admin) -> None:
     result = admin.run("name,owner,owner town,owner country\na,Ann,London,UK\n")
     assert result.code != 0
-    assert "UK" in result.out + result.err and "is missing" not in result.out + result.err
+    assert result.err.count("column owner country") == 1
 
 
 def test_a_buyer_does_not_inherit_the_holder_or_the_address(admin: Admin) -> None:

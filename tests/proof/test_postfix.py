@@ -1,6 +1,6 @@
-"""`setup`, `settings set` and the notifier with a real Postfix, which gives every verdict at RCPT.
+"""`setup`, `settings set` and the mails to owners with a real Postfix, which gives every verdict at RCPT.
 
-The instance has its own directory, listens on loopback, asks no DNS server, and discards what it accepts.
+The instance has its own directory, listens on loopback, asks no DNS server, and delivers into files.
 """
 
 from __future__ import annotations
@@ -12,22 +12,27 @@ import socket
 import subprocess
 import tempfile
 from collections.abc import Callable, Iterator
+from email import message_from_bytes, policy
+from email.message import EmailMessage
 from pathlib import Path
-from urllib.parse import quote
+from urllib.parse import quote, urlsplit
 
 import pytest
 
 from super_node.notify.delivery import AddressError, MailRefused, Message, send, try_recipient
 from super_node.notify.server_check import OUTSIDER, check_new_server, try_mail_server
 from tests.support.inboxes import Webhook, inbox
+from tests.support.local_cluster import IBAN, OTHER_IBAN
 from tests.support.machines import Machine, machines_in
 from tests.support.ports import free_ports
+from tests.support.visitors import Visitor
 from tests.support.waiting import eventually
 
 pytestmark = [pytest.mark.process, pytest.mark.timeout(300)]
 PASSWORD = "Bären-7"
 SENDER = "fleet@mail.test"  # it has no mailbox
 OPERATOR = "ops@elsewhere.test"
+OWNER = "jo@elsewhere.test"
 POSTMASTER = "postmaster@mail.test"
 BLOCKED = "blocked@blocked.test"
 
@@ -44,8 +49,9 @@ inet_protocols = ipv4
 smtpd_peername_lookup = no
 alias_maps =
 local_recipient_maps = inline:{{postmaster=yes}}
-local_transport = discard
-default_transport = discard
+local_transport = files
+default_transport = files
+files_destination_recipient_limit = 1
 smtpd_sasl_auth_enable = yes
 smtpd_sasl_local_domain = mail.test
 cyrus_sasl_config_path = {directory}/sasl
@@ -61,7 +67,7 @@ rewrite unix - - n - - trivial-rewrite
 bounce unix - - n - 0 bounce
 defer unix - - n - 0 bounce
 trace unix - - n - 0 bounce
-discard unix - - n - - discard
+files unix - n n - - pipe user=nobody argv=/bin/dd status=none of={directory}/mail/${{queue_id}}
 anvil unix - - n - 1 anvil
 proxymap unix - - n - - proxymap
 postlog unix-dgram n - n - 1 postlogd
@@ -76,14 +82,16 @@ class Postfix:
     def __init__(self, directory: Path) -> None:
         (self.port,) = free_ports(1)
         self.log = directory / "log"
+        self.mail = directory / "mail"
         self.command = ["postfix", "-c", str(directory)]
         directory.chmod(0o755)
-        for name in ("queue", "sasl"):
+        for name in ("queue", "sasl", "mail"):
             (directory / name).mkdir()
+        shutil.chown(self.mail, "nobody")
         (directory / "main.cf").write_text(
             MAIN_CF.format(directory=directory, sender=SENDER, blocked=BLOCKED)
         )
-        (directory / "master.cf").write_text(MASTER_CF.format(port=self.port))
+        (directory / "master.cf").write_text(MASTER_CF.format(port=self.port, directory=directory))
 
         users = directory / "sasl/users"
         (directory / "sasl/smtpd.conf").write_text(SASL_CONF.format(path=users))
@@ -101,6 +109,19 @@ class Postfix:
 
     def delivered(self) -> list[str]:
         return re.findall(r"to=<(\S+)>.* status=sent", self.log.read_text())
+
+    def mails(self, recipient: str, subject: str) -> list[EmailMessage]:
+        """Return the delivered mails that have this in their subjects."""
+        sent = re.findall(rf"(\w+): to=<{re.escape(recipient)}>.* status=sent", self.log.read_text())
+        mails = [message_from_bytes((self.mail / name).read_bytes(), policy=policy.default) for name in sent]
+        return [mail for mail in mails if subject in mail["Subject"]]
+
+    def text_of_only(self, recipient: str, subject: str) -> str:
+        """Wait for such a mail, and return its text on one line."""
+        (mail,) = eventually(lambda: self.mails(recipient, subject), f"{subject!r} to {recipient}", 120)
+        assert not mail.defects and mail["Date"] and mail["Message-ID"]
+        assert SENDER in mail["From"] and recipient in mail["To"]
+        return " ".join(mail.get_body(("plain",)).get_content().split())
 
     def greets(self) -> bool:
         with socket.create_connection(("127.0.0.1", self.port), 10) as connection:
@@ -224,3 +245,86 @@ def refusal_of(url: str, recipient: str) -> str:
     except AddressError as error:
         return str(error)
     return ""
+
+
+# --- The mails to an owner
+
+
+def visitor_of(link: str, machine: Machine) -> Visitor:
+    visitor = Visitor(urlsplit(link).port, str(machine.directory / "certs/ca.pem"))
+    visitor.log_in(link)
+    return visitor
+
+
+@pytest.fixture
+def operator(postfix: Postfix, machine: Machine) -> Visitor:
+    """Is logged in to a cluster that mails through Postfix, and has the owner `jo`."""
+    machine.environment = {"SUPER_NODE_REWARDS__INTERVAL_MS": "1000"}
+    printed = machine.start("setup", "--email", OPERATOR, "--mail", postfix.url(), "--networks", "127.0.0.1")
+    eventually(lambda: "this notify sends the notices" in machine.output(), "the notifier")
+    owner = ("OWNER", "SET", "jo", "NAME", "Jörg Müller", "EMAIL", OWNER, "ACCOUNT", IBAN)
+    assert machine.run("cli", *owner).returncode == 0
+
+    (link,) = re.findall(r"https://\S+/login/\S+", printed)
+    return visitor_of(link, machine)
+
+
+def invited_owner(postfix: Postfix, machine: Machine, operator: Visitor) -> Visitor:
+    assert "Invited 1 owner" in operator.send("/people", "Invite 1 new owner").text
+    invitation = postfix.text_of_only(OWNER, "Your invitation")
+    assert "Log in as Jörg Müller" in invitation
+    (link,) = re.findall(r"https://\S+/login/owner\S+", invitation)
+    return visitor_of(link, machine)
+
+
+def test_the_link_in_an_invitation_logs_the_owner_in(
+    postfix: Postfix, machine: Machine, operator: Visitor
+) -> None:
+    page = invited_owner(postfix, machine, operator).get("/")
+    assert page.url == "/o/jo" and "Jörg Müller" in page.text
+
+
+@pytest.mark.parametrize(
+    ("button", "decision", "effect"),
+    [
+        ("Accept", "accepted", "no longer counts as downtime"),
+        ("Reject", "rejected", "time counts as downtime"),
+    ],
+)
+def test_a_dispute_reaches_the_operator_and_its_decision_the_owner(
+    postfix: Postfix, machine: Machine, operator: Visitor, button: str, decision: str, effect: str
+) -> None:
+    (closed_port,) = free_ports(1)
+    service = (
+        "roof",
+        "ENROLL",
+        "OWNER",
+        "jo",
+        "NAME",
+        "Dach Süd",
+        "CHECK",
+        f"http://127.0.0.1:{closed_port}/",
+    )
+    assert machine.run("cli", "FOLLOWER", "SET", *service).returncode == 0
+    owner = invited_owner(postfix, machine, operator)
+    form = eventually(lambda: owner.get("/o/jo").links.get("Dispute"), "the outage")
+    request = owner.send(form, "Send", note="Stromausfall in der Straße").url
+
+    assert request in postfix.text_of_only(OPERATOR, "disputes an outage of Dach Süd")
+    assert f"The request is {decision}" in operator.send(request, button, reason="Geprüft.").text
+
+    mail = postfix.text_of_only(OWNER, f"The dispute about Dach Süd was {decision}")
+    assert "Geprüft." in mail and effect in mail and request in mail
+
+
+def test_a_changed_account_is_mailed_to_the_new_and_the_replaced_address(
+    postfix: Postfix, machine: Machine, operator: Visitor
+) -> None:
+    new_address = "joerg@another.test"
+    assert operator.send("/owners/jo/edit", "Save", email=new_address).code == 200
+    assert machine.run("cli", "OWNER", "SET", "jo", "ACCOUNT", OTHER_IBAN).returncode == 0
+
+    for address in (OWNER, new_address):
+        mail = postfix.text_of_only(address, "Your payment account was changed")
+        assert IBAN[-4:] in mail and OTHER_IBAN[-4:] in mail
+        assert IBAN not in mail and OTHER_IBAN not in mail and "https://" not in mail

@@ -99,6 +99,7 @@ def require_approval(books: BookedPayout) -> None:
     if books.is_paid_as_approved:  # its page offers no approval
         fix += worded("", page=", after a payment is pending again")
     if books.excluded_approver == "default":
-        fix += ". A cluster without users has only that one: create users, or set `approval: false`"
+        advice = ". A cluster without users has only that one: create users, or set `approval: false`"
+        fix += worded(advice, page="")
     problem = worded("no file was written", page="the file cannot be downloaded yet")
     raise PaymentFileError(f"{problem}, because {why}: {books.next_approver} must {fix}")

@@ -15,6 +15,7 @@ from super_node.operations.fleet.conflicts import Conflict
 from super_node.operations.fleet.plan import ChangeAction, FleetChange, FleetPlan
 from super_node.operations.fleet.sheet import SheetProblem
 from super_node.runtime.formatting import printable, utc_minute
+from super_node.runtime.wording import user_label
 
 ON_A_TERMINAL = 20  # lines of a section
 _ACCOUNTS, _TRANSFERS = "! Changed payment accounts", "! Transfers to another owner"
@@ -99,7 +100,7 @@ def conflict_problem(conflict: Conflict, *, is_decided: bool) -> SheetProblem:
     outcome = "Update the file, or add --browser-changes with keep or overwrite"
     if is_decided:
         outcome = f"The change is {'kept' if conflict.is_kept else 'overwritten'}"
-    who = f"the user {conflict.edit.user} changed {conflict.name!r} on {utc_minute(conflict.edit.at)}"
+    who = f"{user_label(conflict.edit.user)} changed {conflict.name!r} on {utc_minute(conflict.edit.at)}"
     return SheetProblem(conflict.row, None, f"{who}: {steps}. {outcome}")
 
 

@@ -114,6 +114,11 @@ class ActUndo:
         return not any(names for kind, names in self.remainders.items() if kind not in POSSIBLE)
 
     @property
+    def cautions(self) -> list[str]:
+        """Those of `remainders_in_words` that may not occur."""
+        return in_words({kind: self.remainders[kind] for kind in POSSIBLE})
+
+    @property
     def lines(self) -> list[UndoLine]:
         """All that the undo restores."""
         lines = list(map(_line_of_value, self.pay.restored))

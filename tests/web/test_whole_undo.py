@@ -185,6 +185,7 @@ def test_a_transfer_is_undone_with_the_access_the_address_and_the_reasons(office
 
     assert "The sheet is undone." in office.undo()[1]
     assert private() == before
+    assert "added the push" not in office.operator.get("/audit").text
     assert LedgerClient(office.cluster).follower.info("a").push is None
 
 
@@ -250,10 +251,41 @@ def test_a_payout_to_the_first_owner_is_named(office: Office) -> None:
     assert "has a payout, and stays" in office.undo()[1]
 
 
-def test_an_owner_after_a_gap_is_undone(office: Office) -> None:
-    office.upload("a,,,1")
+def test_the_undo_of_a_first_owner_can_be_undone(office: Office) -> None:
+    add_unowned(office)
+    office.upload("c,Bob", head="name,owner")
     office.cluster.run_interval()
-    office.upload(f"a,Cy,{OTHER},1")
+    office.undo()
+    (listed,) = office.local.run("fleet", "withdraw", "--json").json["corrections"]
+    assert office.local.run("fleet", "withdraw", listed["id"], "--onward", "--reason", "right").code == 0
+    assert read_roster(office.cluster).followers["c"].owner == "Bob"
+    assert sorted(paid(office)) == ["Ann", "Bob"]
+
+
+def test_a_first_owner_is_undone_after_a_real_sale(office: Office) -> None:
+    add_unowned(office)
+    office.upload("c,Cy,,1")
+    office.cluster.run_interval()
+    office.cluster.ok("FOLLOWER", "SET", "c", "OWNER", "Bob")
+    office.undo()
+    assert read_roster(office.cluster).followers["c"].owner == "Bob"
+    assert sorted(paid(office)) == ["Ann", "Bob"]
+
+
+def test_a_first_owner_from_a_backdated_sheet_is_undone(office: Office) -> None:
+    add_unowned(office)
+    (running,) = LedgerClient(office.cluster).period.all_periods()
+    office.upload("c,Bob", head="name,owner", correct=running.name, reason="late")
+    office.cluster.run_interval()
+    assert "The sheet is undone." in office.undo()[1]
+    assert read_roster(office.cluster).followers["c"].owner == ""
+    assert len(paid(office)) == 3
+
+
+def test_an_owner_after_a_gap_is_undone(office: Office) -> None:
+    office.cluster.ok("FOLLOWER", "SET", "a", "OWNER", "")
+    office.cluster.run_interval()
+    office.upload(f"a,Cy,{OTHER},1", overwrite_all="y")
     office.cluster.run_interval()
     office.undo()
     amounts = paid(office)
@@ -311,7 +343,7 @@ def test_during_an_upgrade_the_preview_and_the_undo_name_the_same(tmp_path: Path
         head = "name,url,owner"
         office.upload("a,https://a.example/?key=1,Ann", "b,,Bob", "c,,", head=head)
         office.cluster.run_interval()
-        rows = ("a,https://wrong.example/,Ann", "b,,Ann", "c,,Bob")
+        rows = ("a,https://wrong.example/,Ann", "b,,Ann", "c,,Ann")
         texts = previews(office, *rows, head=head)
         office.upload(*rows, head=head)
         for text in (*texts, *office.undo()):
@@ -323,11 +355,10 @@ def test_during_an_upgrade_the_preview_and_the_undo_name_the_same(tmp_path: Path
 
 
 def exchange_accounts(office: Office) -> None:
-    lease = LedgerClient(office.cluster).fleet.lease
-    lease("run", 1000)
-    for owner, account in (("Ann", BOB), ("Bob", ANN)):
-        office.cluster.ok("FLEET", "APPLY", "run", "OWNER", "SET", owner, "ACCOUNT", account)
-    lease("run", 0)
+    file = office.local.config.with_name("fleet.csv")
+    file.write_text(f"{HEAD}\na,Ann,{BOB},1\nb,Bob,{ANN},1")
+    result = office.local.run("fleet", "apply", file, "--allow-shared", "Ann", "--allow-shared", "Bob")
+    assert result.code == 0, result.err
     office.cluster.now_ms += 1
 
 
@@ -355,7 +386,7 @@ def test_an_undo_hides_no_other_change_of_an_account(office: Office) -> None:
     office.cluster.ok("OWNER", "SET", "Ann", "ACCOUNT", OTHER)
     changed_at = read_roster(office.cluster).owners["Ann"].account_changed_at
     office.cluster.now_ms += 1
-    office.upload("a,Ann,,1")
+    office.upload(f"a,Ann,{ANN},1", overwrite_all="y")
     office.undo()
     assert read_roster(office.cluster).owners["Ann"].account_changed_at == changed_at
 

@@ -309,7 +309,7 @@ class ActUndo:
         """Whether a change is still in force."""
         service = self._roster.followers.get(entry.follower or "")
         if service and not can_be_undone_now(entry, self._roster):
-            return self._owner_afterwards(service.id) == entry.new
+            return self._owner_afterwards(service.id) == str(entry.new)
         if service and entry.action == AuditAction.OWNER:
             return self._is_transferred(service.id)
         if service and entry.action == AuditAction.RETIRE:

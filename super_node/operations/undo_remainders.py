@@ -37,7 +37,7 @@ class Remainder(Enum):
         "for it with a bonus or deduction"
     )
     DOWNTIME = "any downtime that the changed health check of {} causes stays until you excuse it"
-    PROGRAM = "if the reporting program of {} exits because it is refused, its owner must start it again"
+    PROGRAM = "refused reports of {} are lost, and a reporting program that has exited must be started again"
 
 
 # These may not occur, so they do not make an undo incomplete.

@@ -44,6 +44,7 @@ from super_node.ledger.money.payments import BackPay, ResultPage, Share
 from super_node.ledger.money.period_commands import PlannedPeriod
 from super_node.ledger.money.plans import PlanFile
 from super_node.ledger.outbox import DayRow
+from super_node.ledger.views.board import Board, Summary
 from super_node.ledger_client import LedgerClient
 from super_node.machine import sessions
 from super_node.pay import record
@@ -58,11 +59,13 @@ from super_node.runtime.rules import Rules
 from super_node.settings import Settings
 from super_node.status import NodeStatus
 from super_node.web import pages
+from super_node.web.earnings import EarningsReader
 from super_node.web.metric_table import METRICS, PREFIX
 from super_node.web.reader import WorkerAsker
 from tests.ledger.ledger_driver import Driver
 from tests.ledger.test_daily import at_midnight, hours
 from tests.support.documents import reward_document
+from tests.support.local_cluster import DAILY, SLOW_POLICY, LocalCluster
 from tests.support.loop import loop_of
 from tests.support.mongodb import need_mongod
 from tests.support.nodes import Nodes, through
@@ -507,6 +510,18 @@ def add_unpaid_period(node: RaftNode, comparison: Comparison) -> None:
     comparison.add("GET /api/v1/owners/{owner}", "", json.loads(get(node, "/api/v1/owners/a")))
 
 
+def add_reduced_pay(comparison: Comparison) -> None:
+    """Add an owner's figures with downtime in an ended period. The nodes' closed period has no services."""
+    cluster = LocalCluster(**SLOW_POLICY)
+    cluster.begin_periods()
+    cluster.add_fleet()
+    cluster.close_period({"roof": 1})
+
+    earnings = EarningsReader(cluster, DAILY).read(Board(cluster.now_ms, None, (), Summary()))
+    figures = {"id": "ann", "name": "Ann"} | earnings.summary("ann", [], []) | earnings.services("ann", 1)
+    comparison.add("GET /api/v1/owners/{owner}", "", json.loads(as_json(figures)))
+
+
 def add_follower_close_to_a_ban(node: RaftNode, comparison: Comparison) -> None:
     """That state lasts for less time than a round of the scenario takes on a busy machine."""
 
@@ -535,6 +550,7 @@ def test_replies_responses_and_documents_have_the_documented_fields(
         **{f"GET {path}": fields for path, fields in responses.items() if fields},
     }
     add_upgraded_follower(comparison)
+    add_reduced_pay(comparison)
     add_payouts_of_points(nodes.leader(), comparison)
     add_unpaid_period(nodes.leader(), comparison)
     add_follower_close_to_a_ban(nodes.leader(), comparison)

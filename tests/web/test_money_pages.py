@@ -192,7 +192,7 @@ def test_a_month_with_a_bonus_and_a_returned_transfer(club: Club, tess: Visitor)
     assert transfers(tess.send(click(tess, again, "Get the SEPA"), DOWNLOAD)) == [("200.00", NEW_IBAN)]
     tess.send(click(tess, again, "Mark the payout"), "Mark")
     assert (club.states(), club.owed()) == (["paid", "returned", "paid"], {})
-    assert "Bonus spare disk 12.50 EUR" in click(tess, "/payouts/balances", ANN).text
+    assert "Bonus spare disk +12.50 EUR" in click(tess, "/payouts/balances", ANN).text
     found = tess.get("/payouts/balances?q=muller").text
     assert ANN in found and BOB not in found
 

@@ -97,6 +97,8 @@ SINCE = {
     **dict.fromkeys(("Lineage", "Successor"), 12),
     "FormerUrl": 12,
     "EndedToken": 14,
+    **dict.fromkeys(("FormerCheck", "FormerTenure", "ledger.awaited"), 15),
+    **dict.fromkeys(("ledger.replaced.checks", "ledger.replaced.tenures"), 15),
     "ledger.lockouts": 12,
     **dict.fromkeys(("Amendment", "Values", "Withdrawal", "ledger.amendments.first_enrolled"), 11),
     "Proposal": 11,

@@ -5855,7 +5855,7 @@ a user's state in a snapshot 2:
   - last_ms int
   - size int
   - answers dict[int, bytes]
-state in a snapshot 16: &id001
+state in a snapshot 16:
   applied_index: int
   applied_term: int
   kv.at_ms: int
@@ -6800,4 +6800,895 @@ messages of a RaftClient 101:
   - commands list[bytes]
   - timeout_ms int
   - is_typed bool = False
-state in a snapshot 17: *id001
+state in a snapshot 17:
+  applied_index: int
+  applied_term: int
+  kv.at_ms: int
+  kv.values: dict[bytes, bytes]
+  kv.buckets: int
+  kv.expiry.at_ms: dict[bytes, int]
+  kv.versions.recent: dict[bytes, int]
+  kv.versions.older: dict[bytes, int]
+  kv.versions.floor: int
+  kv.versions.turned: int
+  kv.versions.weighed: int
+  kv.versions.weight: int
+  kv.versions.limit: int
+  sessions.by_name: dict[bytes, Session]
+  sessions.taken_bytes: int
+  sessions.tombstones: list[int]
+  sessions.hours: list[list[int]]
+  ledger.policy: Policy | None
+  ledger.followers.members: list[str]
+  ledger.followers.counts: dict[str, int]
+  ledger.followers.in_order: list[Follower]
+  ledger.followers.idle: dict[int, None]
+  ledger.intervals.last: int
+  ledger.intervals.open: OpenInterval | None
+  ledger.intervals.verdict: Verdict | None
+  ledger.intervals.closed: dict[int, ClosedInterval]
+  ledger.claims: dict[str, Claim | PayoutClaim | OwnClaim]
+  ledger.own_claims.paid: dict[str, PaidClaim]
+  ledger.refused_claims: dict[str, Claim]
+  ledger.adjustments: dict[str, Adjustment]
+  ledger.payouts: dict[str, Payout]
+  ledger.payout_records: dict[str, PayoutRecord]
+  ledger.notices.kept: list[Notice]
+  ledger.notices.ban_ends: list[tuple[int, str]]
+  ledger.notices.excused: int
+  ledger.notices.outbox_at: int
+  ledger.notices.addresses: dict[str, tuple[str, bool]]
+  ledger.notices.lease: Lease | None
+  ledger.notices.marks: dict[str, str]
+  ledger.outbox.max_bytes: int
+  ledger.outbox.projected_index: int
+  ledger.outbox.dropped_rows: int
+  ledger.outbox.overflowing: bool
+  ledger.outbox.bytes: int
+  ledger.outbox.record_rows: int
+  ledger.outbox.records: list[IntervalRecord]
+  ledger.outbox.rows: list[Claim | PayoutClaim | OwnClaim | PayoutRecord | PaidClaim | Adjustment | Owner | Window
+    | CorrectionRow | Period | PageRow | PlanChange | Transaction | BanRow | DayRow | OutageRow | AuditEntry | FiguresRow]
+  ledger.outbox.terms: dict[str, Terms]
+  ledger.outbox.pauses: tuple[Pause, ...]
+  ledger.intervals.decided: Decided | None
+  ledger.terms.latest: dict[str, Terms]
+  ledger.terms.at_open: dict[str, Terms]
+  ledger.terms.away_rules: AwayRules | None
+  ledger.trails: dict[str, Trail]
+  ledger.notices.held_payouts: list[str]
+  ledger.notices.watched: dict[str, Watch]
+  ledger.notices.unmeasured: dict[str, Unmeasured]
+  ledger.notices.rank: int
+  ledger.notices.offered_turn: int
+  ledger.notices.probed: int
+  ledger.timeline: Timeline
+  ledger.owners: dict[str, Owner]
+  ledger.audit_trail.entries: list[AuditEntry]
+  ledger.corrections: dict[str, Correction]
+  ledger.amendments.by_follower: dict[str, tuple[Amendment, ...]]
+  ledger.amendments.first_enrolled: dict[str, int]
+  ledger.terms.windows: dict[str, Window]
+  ledger.fleet_lease: Lease | None
+  ledger.fleet_act: int
+  ledger.upgraded_at: int
+  ledger.followers_of_0_9: int
+  ledger.keeps_titles_of_0_11: bool
+  ledger.periods.in_order: list[Period]
+  ledger.periods.swept: int
+  ledger.pay_pages: dict[str, PageRow]
+  ledger.requests.by_id: dict[str, Request]
+  ledger.edits.by_subject: dict[str, tuple[Edit, ...]]
+  ledger.announcements.by_id: dict[str, Announcement]
+  ledger.logins.by_user: dict[str, Login]
+  ledger.logins.in_use: bool
+  ledger.logins.proposals: dict[str, Proposal]
+  ledger.pushes.jobs: dict[str, Job]
+  ledger.pushes.ended: dict[str, EndedToken]
+  ledger.pushes.received_at: int
+  ledger.pushes.interrupted_at: int
+  ledger.pushes.blocked_at: int
+  ledger.pushes.ingress: Ingress
+  ledger.pushes.former_urls: dict[str, FormerUrl]
+  ledger.plans.changes: list[PlanChange]
+  ledger.plans.files: dict[str, PlanFile]
+  ledger.plans.by_name_since: int
+  ledger.settings.values: dict[str, Setting]
+  ledger.settings.files: dict[str, SettingsFile]
+  ledger.settings.agreed: dict[str, str]
+  ledger.settings.configured: PlanFile
+  ledger.settings.revision: int
+  ledger.lineage: Lineage
+  ledger.lockouts: dict[str, int]
+  ledger.id_seed: str
+  ledger.own_ids_since: int | None
+  ledger.sites: dict[int, str]
+  ledger.node_invitations: dict[str, NodeInvitation]
+  ledger.books.journal: list[Transaction]
+  ledger.books.queue: list[str]
+  ledger.books.checked: dict[int, CheckedPage]
+  ledger.replaced.checks: dict[str, tuple[FormerCheck, ...]]
+  ledger.replaced.tenures: dict[str, tuple[FormerTenure, ...]]
+  ledger.awaited: dict[str, int]
+  users.lines: dict[str, str]
+  Account:
+  - until int
+  - health int
+  - lasted_ms int
+  - up_ms int
+  - unmeasured_ms int
+  - down_ms int
+  - maintenance_ms int
+  - reason int
+  - outages bytes
+  - passed bool
+  - retired bool
+  - untimed Untimed | None
+  - removed bool
+  Address:
+    street: str
+    building: str
+    postcode: str
+    town: str
+    country: str
+  Adjustment:
+  - tag adjustment
+  - node str
+  - amount int
+  - at int
+  - reason str
+  - balance int
+  - applied_index int
+  - id str
+  Amendment:
+    id: str
+    at: int
+    user: str
+    reason: str
+    from: int
+    until: int
+    values: Values | None
+    usual_weight: int
+    outages: tuple[tuple[int, int, int], ...]
+    withdrawal: Withdrawal | None
+    points: int
+    past_weights: tuple[tuple[int, int], ...]
+    replaced: PayTerms | None
+    names_first_owner: bool
+    reversal: Withdrawal | None
+    is_undo: bool
+  AnnouncedCertificate:
+  - position int
+  - fails_from int
+  - fails_until int
+  - reminder_hours int
+  - unseen_turns int
+  Announcement:
+    id: str
+    title: str
+    text: str
+    posted_at: int
+    updated_at: int
+  AuditEntry:
+  - tag audit
+  - serial int
+  - at int
+  - user str
+  - action str
+  - follower str | None
+  - owner str | None
+  - old bytes
+  - new bytes
+  - applied_index int
+  - in_browser bool
+  - act int
+  - act_kind str
+  Away:
+  - from int
+  - until int
+  - reason str
+  AwayRules:
+    away_budget_s: int
+    away_budget_per: str
+    away_notice_s: int
+  BackPay:
+    period: str
+    follower: str
+    owner: str
+    paid: str
+    due: str
+    amount: str
+    from_unspent: str
+    group: str
+  BanRow:
+  - tag ban
+  - node str
+  - from int
+  - until int
+  - reason str
+  - ended_by str | None
+  - applied_index int
+  Booking:
+    subject: str
+    message: str
+    day: str
+    reference: str
+    amount: str
+    number: int
+    is_duplicate: bool
+    owner: str
+    is_return: bool
+  Check:
+  - url str
+  - status int | None
+  - text str | None
+  - within_ms int | None
+  - certificate_days int | None
+  - method str | None
+  - body str | None
+  - headers tuple[tuple[str, str], ...]
+  - credentials str | None
+  - json tuple[str, str, str] | None
+  - fresh tuple[str, int] | None
+  - redirects int
+  - send str | None
+  - statuses str | None
+  - more_text tuple[str, ...]
+  - more_json tuple[tuple[str, str, str], ...]
+  - more_send tuple[str, ...]
+  - connect str | None
+  - pin str | None
+  - insecure bool
+  - age tuple[str, int] | None
+  - peers str | None
+  - secret_url str | None
+  - secrets_index int
+  - secrets_lost bool
+  - also tuple[Endpoint, ...]
+  CheckedPage:
+  - sha256 str
+  - first str
+  - last str
+  - earned str
+  - back_pay str
+  - amount str
+  - drawn_in str
+  Claim:
+  - tag claim
+  - node str
+  - amount int
+  - at int
+  - accepted bool
+  - balance int
+  - applied_index int
+  - id str
+  - penalty int
+  ClosedInterval:
+  - interval int
+  - opened_at int
+  - due_at int
+  - closed_at int
+  - leader int
+  - term int
+  - expected int
+  - hit int
+  - missed int
+  - excused int
+  - earned int
+  - penalties int
+  - excuse str | None
+  Correction:
+  - begins_at int
+  - until int
+  - typed bytes
+  - reason str
+  - follower str
+  - group str
+  - done int
+  - total int
+  - followers int
+  - excused_ms int
+  - incomplete int
+  CorrectionRow:
+  - tag correction
+  - node str
+  - correction str
+  - at int
+  - reason str
+  - spans tuple[tuple[int, int], ...]
+  - applied_index int
+  - withdrawn tuple[tuple[int, int], ...]
+  - reason_ids tuple[int, ...]
+  - revision int
+  Cut:
+  - at int
+  - up_ms int
+  - down_ms int
+  - maintenance_ms int
+  - unmeasured_ms int
+  - points int
+  - gained int
+  DailyTotals:
+  - complete_from int
+  - open_day int
+  - before tuple[int, int, int, int]
+  - closed list[Day]
+  Day:
+  - uncounted_ms int
+  - down_ms int
+  - maintenance_ms int
+  - unmeasured_ms int
+  - mean_ms int | None
+  DayRow:
+  - tag day
+  - node str
+  - day int
+  - amount int
+  - earned int
+  - penalties int
+  - claimed int
+  - adjusted int
+  - answered int
+  - missed int
+  - excused int
+  - applied_index int
+  - time Totals | None
+  Decided:
+  - outcomes dict[str, int]
+  - findings Findings
+  - cut_off list[int]
+  - banned dict[str, int]
+  - excuses dict[str, str]
+  Edit:
+    field: str
+    user: str
+    at: int
+    former: tuple[str, ...]
+  EndedToken:
+  - owner str
+  - job Job
+  Endpoint:
+  - url str
+  - status int | None
+  - text str | None
+  - within_ms int | None
+  - certificate_days int | None
+  - method str | None
+  - body str | None
+  - headers tuple[tuple[str, str], ...]
+  - credentials str | None
+  - json tuple[str, str, str] | None
+  - fresh tuple[str, int] | None
+  - redirects int
+  - send str | None
+  - statuses str | None
+  - more_text tuple[str, ...]
+  - more_json tuple[tuple[str, str, str], ...]
+  - more_send tuple[str, ...]
+  - connect str | None
+  - pin str | None
+  - insecure bool
+  - age tuple[str, int] | None
+  - peers str | None
+  - secret_url str | None
+  Entry:
+  - kind str
+  - owner str
+  - debit str
+  - credit str
+  - amount str
+  - payment str
+  - account str
+  - name str
+  - address Address | None
+  Figures:
+  - period str
+  - gained_before int
+  - parts list[Part]
+  FiguresRow:
+  - tag figures
+  - node str
+  - figures Figures
+  - cut Cut
+  - applied_index int
+  Findings:
+  - names list[str]
+  - by_node dict[int, bytes]
+  Follower:
+  - node str
+  - kind str
+  - address str
+  - state str
+  - amount int
+  - earned int
+  - penalties int
+  - claimed int
+  - adjusted int
+  - misses_in_row int
+  - spam int
+  - banned_until int | None
+  - ban_reason str | None
+  - pardon_reason str | None
+  - joined_at int
+  - updated_at int
+  - applied_index int
+  - ordinal int
+  - departed bool
+  - banned_at int
+  - next_turn int
+  - excused_in_row int
+  - answered int
+  - missed int
+  - excused int
+  - judged_interval int
+  - judged_at int
+  - judged_balance int
+  - history bytes
+  - account bytes
+  - tally bytes
+  - daily bytes
+  - interruptions bytes
+  - pay_warning int
+  FormerCheck:
+  - serial int
+  - check Check
+  FormerOwner:
+  - owner str
+  - until int
+  - up_ms int
+  - down_ms int
+  - maintenance_ms int
+  - unmeasured_ms int
+  - points int
+  FormerTenure:
+  - owner str
+  - until int
+  - address tuple[str, bool] | None
+  - away tuple[Away, ...]
+  - had_job bool
+  - keeps_access bool
+  - serial int
+  - user_rules str
+  FormerUrl:
+  - replaced_at int
+  - has_passed bool
+  - is_failing bool
+  - blocked_at int
+  - received_at int
+  - idle_ms int
+  Ingress:
+  - url str
+  - has_passed bool
+  - failed_at int
+  - is_failing bool
+  - may_be_unreachable bool
+  IntervalRecord:
+  - applied_index int
+  - interval ClosedInterval
+  - outcome_count int
+  - outcomes bytes
+  Job:
+  - every_s int
+  - grace_s int
+  - key str
+  - issued_at int | None
+  - pushed_at int | None
+  - waits_until int
+  - silent_ms int
+  - was_overdue bool
+  - steady_from int
+  - reported_down bool
+  - former_url str
+  - told_url str
+  Lease:
+  - run str
+  - turn int
+  - until int
+  Line:
+    follower: str
+    owner: str
+    weight_ms: int
+    up_ms: int
+    down_ms: int
+    maintenance_ms: int
+    unmeasured_ms: int
+    points: int
+    payable_points: int
+    excused_ms: int
+    group: str
+    corrections: str
+    corrected_points: int
+    factor: str
+    flagged: bool
+    amount: str
+  Lineage:
+    secret: str
+    restored_at: int
+    successor: Successor | None
+    superseded_at: int
+    overruled: tuple[str, ...]
+  Login:
+  - role str
+  - email str
+  - deleted bool
+  - logged_in_at int | None
+  - mailed_at list[int]
+  - links list[Ticket]
+  - sessions list[Ticket]
+  - forms list[Ticket]
+  NodeInvitation:
+    expires_at: int
+    replaces: int
+    claim: str
+    node_id: int
+  Notice:
+  - serial int
+  - at int
+  - kind str
+  - about str
+  - number int
+  - of int
+  - text str
+  - to str
+  - details NoticeDetails | None
+  NoticeDetails:
+    owner: str
+    account: str
+    change: str
+    values: str
+    until: int
+    reason: str
+    is_undo: bool
+  OfPeriod:
+  - period str
+  - plan str
+  - sha256 str
+  - pages int
+  - totals Sums | None
+  - rules int
+  OpenInterval:
+  - number int
+  - opened_at int
+  - due_at int
+  - leader int
+  - term int
+  - policy Policy
+  - turns dict[str, bytes | None]
+  - answered int
+  - excuse str | None
+  - seed bytes
+  - banned tuple[str, ...]
+  - windows dict[str, str]
+  OutageRow:
+  - tag outage
+  - node str
+  - from int
+  - until int
+  - reason_id int
+  - applied_index int
+  OwnClaim:
+  - tag own claim
+  - node str
+  - amount int
+  - at int
+  - accepted bool
+  - balance int
+  - applied_index int
+  - id str
+  - penalty int
+  - owner str
+  Owner:
+  - tag owner
+  - owner str
+  - name str
+  - email str
+  - account str
+  - earlier_email str
+  - email_changed_at int | None
+  - account_changed_at int | None
+  - applied_index int
+  - holder str
+  - street str
+  - building str
+  - postcode str
+  - town str
+  - country str
+  - erased_index int
+  - removed bool
+  Page:
+    lines: tuple[Line, ...]
+    back_pay: tuple[BackPay, ...]
+    payments: tuple[Payment, ...]
+  PageRow:
+  - tag page
+  - payout str
+  - page int
+  - sha256 str
+  - content bytes
+  - applied_index int
+  PaidClaim:
+  - tag paid claim
+  - node str
+  - id str
+  - at int
+  - applied_index int
+  Part:
+  - owner str
+  - until int
+  - weight_ms int
+  - up_ms int
+  - down_ms int
+  - maintenance_ms int
+  - unmeasured_ms int
+  - points int
+  - excused_ms int
+  - group str | None
+  - large_weight_ms str
+  Pause:
+  - from int
+  - until int | None
+  - applied_index int
+  PayTerms:
+    weight: int
+    group: str
+    owner: str
+    enrolled: bool
+  Payment:
+    owner: str
+    name: str
+    account: str
+    account_changed_at: int | None
+    earned: str
+    back_pay: str
+    carried_in: str
+    amount: str
+    carried: str
+    held: str
+    debt: str
+  PaymentFile:
+    format: str
+    name: str
+    execute_on: str
+    settings: str
+  Payout:
+  - total int
+  - least int
+  - done int
+  PayoutClaim:
+  - tag payout claim
+  - node str
+  - amount int
+  - at int
+  - accepted bool
+  - balance int
+  - applied_index int
+  - id str
+  - penalty int
+  - payout str
+  PayoutRecord:
+  - tag payout
+  - begun_at int
+  - complete_at int | None
+  - paid_at int | None
+  - undone_at int | None
+  - members bool
+  - min int
+  - followers int
+  - points int
+  - applied_index int
+  - name str
+  - run str
+  - undone int | None
+  - of_period OfPeriod | None
+  Period:
+  - tag period
+  - number int
+  - period str
+  - from int
+  - until int
+  - zone str
+  - length_ms int
+  - planned_at int
+  - closed_at int | None
+  - corrected_at int | None
+  - expired_at int | None
+  - applied_index int
+  PlanChange:
+  - tag plan
+  - serial int
+  - at int
+  - user str
+  - source str
+  - period str
+  - from int
+  - unit str
+  - plan str
+  - approval bool
+  - applied_index int
+  PlanFile:
+    unit: str
+    plan: str
+    approval: bool
+  Policy:
+    interval_ms: int
+    reward: int
+    penalty: int
+    ban_threshold: int
+    ban_cooldown_s: int
+    max_spam: int
+    follower_version: str | tuple[str, ...]
+    excuse_above_percent: int
+    outcomes: str
+    turn_every: int
+  Proposal:
+    serial: int
+    by: str
+    until: int
+    user: str
+    role: str
+    email: str
+    former_email: str
+    rules: tuple[str, ...]
+    changes_role: bool
+  Request:
+    id: str
+    kind: str
+    owner: str
+    serial: int
+    at: int
+    user: str
+    note: str
+    follower: str
+    from: int
+    until: int
+    evidence: tuple[bytes, ...]
+    value: str
+    holder: str
+    old: str
+    old_holder: str
+    state: str
+    closed_at: int
+    closed_by: str
+    reason: str
+  Session:
+  - last_ms int
+  - size int
+  - answers dict[int, bytes]
+  Setting:
+    value: str
+    source: str
+    user: str
+    at: int
+  SettingsFile:
+    identity: str
+    values: dict[str, str]
+    cluster_values: dict[str, str]
+    tuned_keys: tuple[str, ...]
+  Successor:
+    cluster_id: str
+    restored_at: int
+    place: str
+  Sums:
+    currency: str
+    budget: str
+    carried_in: str
+    back_pay: str
+    total: str
+    carried: str
+    remainder: str
+  Tally:
+  - cut Cut
+  - kept dict[int, bytes]
+  Terms:
+  - tag terms
+  - node str
+  - check Check | None
+  - weight int
+  - away tuple[Away, ...]
+  - applied_index int
+  - name str
+  - group str
+  - owner str
+  - former_owners tuple[FormerOwner, ...]
+  Ticket:
+  - key str
+  - until int
+  - value str
+  Timeline:
+  - began int
+  - turn_ms int
+  - gaps list[tuple[int, int]]
+  - swept int
+  Totals:
+  - up_ms int
+  - down_ms int
+  - maintenance_ms int
+  - unmeasured_ms int
+  - untimed Untimed | None
+  Trail:
+  - latest tuple[bytes, ...]
+  - last_miss bytes
+  - points bytes
+  - first_failures tuple[bytes, ...]
+  Transaction:
+  - tag transaction
+  - serial int
+  - at int
+  - date int
+  - user str
+  - action str
+  - currency str
+  - decimals int
+  - payout str
+  - page int
+  - key str
+  - reason str
+  - file PaymentFile | None
+  - booking Booking | None
+  - content bytes
+  - applied_index int
+  Unmeasured:
+  - so_far int
+  - first list[str]
+  - not_probed int
+  - turns int
+  - turns_without int
+  - services int
+  - probed int
+  - examples list[str]
+  Untimed:
+  - answered int
+  - missed int
+  - turn_ms int
+  Values:
+    weight: int | None
+    group: str | None
+    owner: str | None
+    enrolled: bool
+  Verdict:
+  - closed ClosedInterval
+  - mass bool
+  - pinged list[str]
+  Watch:
+  - announced str
+  - misses int
+  - renewed_turns int
+  - up_turns int
+  - since int
+  - reason int
+  - outages int
+  - long_outages int
+  - certificate_notices int
+  - in_ban bool
+  - was_banned bool
+  - in_repeated_ban bool
+  - reminders int
+  - certificates tuple[AnnouncedCertificate, ...]
+  Why:
+  - interval int
+  - opened_at int
+  - excuse str | None
+  - found dict[int, bytes]
+  - cut_off list[int]
+  - parts tuple[tuple[int, int, str], ...]
+  Window:
+  - tag window
+  - window str
+  - group str
+  - reason str
+  - from int
+  - seconds int
+  - zone str
+  - next_week int
+  - spans tuple[tuple[int, int], ...]
+  - applied_index int
+  - changed_at int | None
+  - follower str
+  Withdrawal:
+    at: int
+    user: str
+    reason: str
+    from: int
+    kept: tuple[tuple[int, int], ...]
+  IntervalRecord.outcomes: list[tuple[str, int, int, int, bytes | None] | tuple[str, int, int, int, bytes | None,
+    bytes]]

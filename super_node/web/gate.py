@@ -84,10 +84,10 @@ def _was_own(follower: str) -> bool:
 
 def run(route: Route, arguments: Mapping[str, Any]) -> Any:
     """Return the response of the route's view, if the request passes all checks."""
-    was_proxied = visit.may_be_proxied
+    must_recheck = route.needs is not PUBLIC and request.method != "POST" and not visit.may_be_proxied
     admit(route, arguments)
     response = _respond(route, arguments)
-    if visit.may_be_proxied and not was_proxied and request.method != "POST":
+    if must_recheck and visit.may_be_proxied:
         # The view has waited for this node to catch up with the log, which has brought web.url.
         admit(route, arguments)
     return response

@@ -21,7 +21,7 @@ from super_node.runtime.zones import zone_named
 from super_node.security.permissions import User
 from super_node.web.jobs import PageJob
 from super_node.web.pages import HttpRequest
-from super_node.web.proxy import is_forwarded, names_a_proxy
+from super_node.web.proxy import is_forwarded, may_relay
 from super_node.web.site import Site
 
 ENVIRON_KEY = "super_node.visit"
@@ -39,6 +39,7 @@ class Visit:
         self.user = site.users.unauthenticated
         self.is_logged_in = self.has_session = False
         self.token = ""
+        self._may_relay: dict[str | None, bool] = {}  # by each web.url that this request has seen
         self.listed_owners: list[ListedOwner] | None = None  # see web/wording.py
 
     @cached_property
@@ -74,8 +75,10 @@ class Visit:
         site = self.site
         # The saved URL comes first, because it is dropped once the ledger has a URL that is as new.
         urls = site.saved_web_url(), site.current_settings().web.url, site.own_settings.web.url
-        members = site.status().members
-        return is_forwarded(self.http) or any(names_a_proxy(url, members) for url in urls)
+        for url in urls:
+            if url not in self._may_relay:
+                self._may_relay[url] = may_relay(url, site.status().members, self.http.address)
+        return is_forwarded(self.http) or any(self._may_relay.values())
 
     @property
     def must_log_in(self) -> bool:

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from tests.support.cluster import running
-from tests.support.ports import free_port
+from tests.support.services import service
 from tests.support.waiting import eventually
 
 pytestmark = pytest.mark.process
@@ -23,10 +23,10 @@ def status_of(port: int, path: str) -> int | None:
 
 
 def test_a_restart_without_a_quorum_does_not_open_the_dashboard(tmp_path: Path) -> None:
-    with running(tmp_path, 2, allowed=["the test of web.url"]) as cluster:
+    with service() as proxy, running(tmp_path, 2, allowed=["the test of web.url"]) as cluster:
         port = cluster.addresses[1]["http_port"]
         assert status_of(port, "/api/v1/fleet") == 200
-        cluster.execute(1, "SETTINGS", "SET", "web.url", f'"http://localhost:{free_port()}"', idempotent=True)
+        cluster.execute(1, "SETTINGS", "SET", "web.url", f'"{proxy.url()}"', idempotent=True)
         eventually((cluster.data(1) / "notifier.json").exists, "the saved URL")
         assert status_of(port, "/api/v1/fleet") == 401
 

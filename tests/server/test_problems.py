@@ -112,8 +112,8 @@ def test_all_interfaces_show_what_single_nodes_have_found(
         assert main(command) == 0
         assert keys(json.loads(capsys.readouterr().out)["problems"]) == wanted
         assert main([*command, "--strict"]) == 1
-        assert keys(json.loads(net.visitor().get("/api/v1/problems").body)["problems"]) == wanted
-        assert b'{code="backup_failed",subject="2"}' in net.visitor().get("/metrics").body
+        assert keys(json.loads(net.visitor("operator").get("/api/v1/problems").body)["problems"]) == wanted
+        assert b'{code="backup_failed",subject="2"}' in net.visitor("operator").get("/metrics").body
         (tmp_path / "backups/node-2").unlink()
         proxy.answer = page(net.nodes.leader().status().cluster_id.encode())
         eventually(lambda: all_nodes_list(set()), "the end of the problems", 20)

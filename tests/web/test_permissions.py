@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+import socket
 from collections.abc import Iterator
 from fnmatch import fnmatch
 from pathlib import Path
@@ -183,6 +184,20 @@ def test_web_url_decides_on_the_login_whatever_the_request_looks_like(
     site = Site(status, current_settings=lambda: Settings(web=WebSettings(url=url)))
     assert answer(site, "/status", "GET", "", **headers).code == code
     assert answer(site, "/health/ready", "GET", "", **headers).code != 401
+
+
+@pytest.mark.parametrize("host", ["localhost", "127.0.0.1"])
+def test_a_local_client_is_direct_only_while_no_local_proxy_listens(host: str) -> None:
+    def code_for(address: str) -> int:
+        return app.Application(site).answer(HttpRequest("GET", "/status", {}, address=address)).code
+
+    with socket.socket() as proxy:
+        proxy.bind(("127.0.0.1", 0))
+        settings = Settings(web=WebSettings(url=f"http://{host}:{proxy.getsockname()[1]}"))
+        site = Site(status, current_settings=lambda: settings)
+        assert (code_for("127.0.0.1"), code_for("192.0.2.7")) == (200, 401)
+        proxy.listen()
+        assert code_for("127.0.0.1") == 401
 
 
 def test_a_node_that_learns_web_url_while_it_reads_withholds_the_page() -> None:

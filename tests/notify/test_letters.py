@@ -139,10 +139,10 @@ def test_both_addresses_are_mailed_about_a_new_address(mesh: LocalNetwork) -> No
 
 
 def test_a_new_colleague_is_no_warning_about_a_password(mesh: LocalNetwork) -> None:
-    mesh.cluster.command("login-link", "olaf", "--role", "operator", "--email", OPERATOR)
+    mesh.run("login-link", "olaf", "--role", "operator", "--email", OPERATOR)
     mesh.cluster.ask("SETTINGS", "SET", "payouts.approval", "true")
     mesh.mails()
-    mesh.cluster.command("login-link", "theo", "--role", "treasurer", "--email", "theo@example.org")
+    mesh.run("login-link", "theo", "--role", "treasurer", "--email", "theo@example.org")
     (mail,) = mails_to(mesh, OPERATOR)
     assert "added theo to the staff as treasurer" in mail.title
     assert "theo@example.org" in mail.body and "password" not in mail.body

@@ -154,6 +154,15 @@ class RecentActs:
                 yield act
 
 
+def latest_sheet(cluster: Asker) -> int | None:
+    """Return the number of the latest sheet, whether or not it is undone."""
+    for page in LedgerClient(cluster).fleet.audit_pages():
+        for entry in page.entries:
+            if entry.act_kind == ActKind.SHEET:
+                return entry.act
+    return None
+
+
 def find_act(cluster: Asker, number: int) -> Act | None:
     """Return the sheet or the form with this number."""
     entries = []

@@ -72,6 +72,7 @@ def test_the_same_line_pays_each_month_once(local: LocalNetwork) -> None:
     [
         ("money adjust 'Ann Meyer' 2500 --reason 'spare disk'", "spare disk"),
         ("money account 'Ann Meyer' BE68539007547034", "BE68539007547034"),
+        ("money account 'Ann Meyer' ann@example.com", "requires --paypal"),
         ("money return 'Ann Meyer' --reason closed", "came back"),
     ],
 )

@@ -223,7 +223,8 @@ def options() -> Tree:
             flags = re.findall(r"(?m)^  (?:-h, )?(--[a-z-]+)((?: \S+)?)", text)
             found[name] = {flag: "takes a value" if value.strip() else "switch" for flag, value in flags}
             usage = re.sub(r"\[.*?\]|--\S+ \S+", "", " ".join(text.partition("\n\n")[0].split()))
-            found[name] |= dict.fromkeys(re.findall(r" ([A-Z_]{3,})(?= |$)", usage), "argument")
+            optional = re.findall(r"\[([A-Z_]{3,})\]", text.partition("\n\n")[0])
+            found[name] |= dict.fromkeys(re.findall(r" ([A-Z_]{3,})(?= |$)", usage) + optional, "argument")
     return found
 
 

@@ -232,7 +232,8 @@ def _overwrite(options: argparse.Namespace) -> Overwrite:
 
 
 def _review(options: argparse.Namespace, sheet: FleetSheet, plan: FleetPlan) -> None:
-    """Add the conflicts to the plan's problems, and print the plan unless they are errors."""
+    """Add the conflicts and the unmatched options to the plan's problems. Print a plan without errors."""
+    plan.errors += plan.unmatched
     problems = plan.warnings if options.browser_changes else plan.errors
     problems += [conflict_problem(each, is_decided=bool(options.browser_changes)) for each in plan.conflicts]
     if not options.json and not plan.errors:

@@ -39,6 +39,7 @@ _OWN_SECTIONS: dict[tuple[EditSubject, str], str] = {
     (EditSubject.OWNER, OwnerField.NAME): _RENAMED_OWNERS,
     (EditSubject.FOLLOWER, "owner"): _TRANSFERS,
     (EditSubject.OWNER, OwnerField.EMAIL): "! Changed e-mail addresses",
+    (EditSubject.OWNER, OwnerField.HOLDER): "! Changed account holders",
     (EditSubject.OWNER, OwnerField.ACCOUNT): _ACCOUNTS,
 }
 _ORDER = (*_TITLES.values(), _MISSING, *_OWN_SECTIONS.values())  # what moves money is nearest to the prompt

@@ -11,7 +11,7 @@ from super_node.cli.fleet.effects import add_dry_run, print_previews
 from super_node.cli.options import add_json
 from super_node.cli.output import ended_by_sigterm, failed, print_json, print_table, step_bar
 from super_node.cli.payouts.common import DeclinedError, confirm, warn
-from super_node.operations.acts import Act, RecentActs, find_act
+from super_node.operations.acts import Act, RecentActs, find_act, latest_sheet
 from super_node.operations.corrections import Outlook
 from super_node.operations.fleet.roster import RETRY_S, read_roster
 from super_node.operations.undo_acts import WRONG_SHEET, ActUndo
@@ -36,7 +36,7 @@ def add_options(parser: argparse.ArgumentParser) -> None:
         nargs="?",
         type=int,
         metavar="SHEET",
-        help="the number of a sheet (default: the latest sheet that is not undone)",
+        help="the number of a sheet (default: the latest sheet)",
     )
     which.add_argument("--list", action="store_true", help="list the sheets that can be undone")
     parser.add_argument(
@@ -92,7 +92,7 @@ def _undo(cluster: BatchAsker, options: argparse.Namespace) -> int:
         }
         print_json(_as_json(sheet) | result)
     elif undo.is_empty:
-        print("No changes: the sheet is undone already, or later changes have replaced it.")
+        print(f"No changes: the sheet is undone already, or later changes have replaced it. {_OTHERS}.")
     elif applies:
         print(f"Sheet {sheet.number} is undone{'' if undo.is_whole else ' in part: see the warnings'}.")
     else:
@@ -115,10 +115,9 @@ def _undoable_sheets(cluster: Asker) -> list[Act]:
 
 def _find_sheet(cluster: Asker, number: int | None) -> Act:
     if number is None:
-        sheets = _undoable_sheets(cluster)
-        if not sheets:
-            raise ClusterError("there is no sheet to undo in the periods that have no payout")
-        number = sheets[0].number
+        number = latest_sheet(cluster)  # even if it is undone, so that a repeated command undoes no other
+    if number is None:
+        raise ClusterError("the audit trail has no sheet to undo")
 
     act = find_act(cluster, number)
     if act is None or not act.is_sheet:

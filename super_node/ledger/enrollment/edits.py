@@ -3,8 +3,8 @@
 The table follows the audit trail, so every command that audits a change is covered. Unlike the trail, it
 never drops an entry. It has at most one Edit for each field of a follower or an owner.
 
-An owner's replaced accounts are recorded too, whatever has replaced them: a file with such an account may be
-an old copy.
+An owner's replaced accounts are recorded too, unless an undo has replaced them: a file with such an account
+may be an old copy.
 """
 
 from __future__ import annotations
@@ -129,7 +129,9 @@ class Edits:
         self._put(kind, subject_id, edits)
 
     def _note_former_account(self, entry: AuditEntry) -> None:
-        if entry.action != AuditAction.OWNER_ACCOUNT or not (account := msgspec.json.decode(entry.old)):
+        if entry.action != AuditAction.OWNER_ACCOUNT or entry.act_kind == ActKind.UNDO:
+            return
+        if not (account := msgspec.json.decode(entry.old)):
             return
 
         owner_id = entry.owner or ""

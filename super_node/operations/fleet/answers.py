@@ -1,7 +1,8 @@
 """What the operator has said about the doubtful changes of a fleet file.
 
 An answer that matches nothing is refused, because its author expects a result that the file does not have.
-An answer that describes the stored state is accepted, so that a command can be repeated.
+An answer that describes the stored state is accepted, so that a command can be repeated. A page offers only
+the answers that match.
 """
 
 from __future__ import annotations
@@ -15,12 +16,12 @@ from super_node.ledger.enrollment.edits import EditSubject
 from super_node.ledger.enrollment.owner_fields import OwnerField
 from super_node.ledger.enrollment.owner_replies import ListedOwner
 from super_node.ledger_client import LedgerClient
-from super_node.operations.fleet.handover import RENAMED_LABEL, SHARED_LABEL, SOLD_LABEL
 from super_node.operations.fleet.plan import ChangeAction, FleetPlan
 from super_node.operations.fleet.roster import did_you_mean, folded
 from super_node.operations.fleet.sheet import SheetProblem
 from super_node.runtime.asking import Asker, NoPermissionError
-from super_node.runtime.wording import worded
+
+_WAY_BACK = "run `super-node fleet undo`, and then apply the file again. Otherwise omit the option"
 
 
 class SheetAnswers(NamedTuple):
@@ -44,23 +45,27 @@ def is_among(owner: ListedOwner, names_or_ids: Collection[str]) -> bool:
 
 
 def unmatched_answers(cluster: Asker, plan: FleetPlan, answers: SheetAnswers) -> Iterator[SheetProblem]:
-    """Yield an error for each answer about an owner that has no effect. Raises ClusterError."""
-    for option, label, names, mismatch in (
-        ("--renamed-to", RENAMED_LABEL, answers.renamed_to, _not_a_rename),
-        ("--sold-to", SOLD_LABEL, answers.sold_to, _not_a_sale),
-        ("--allow-shared", SHARED_LABEL, answers.sharing, None),
+    """Yield an error for each option of the command line that has no effect. Raises ClusterError."""
+    for option, names, mismatch in (
+        ("--renamed-to", answers.renamed_to, _not_a_rename),
+        ("--sold-to", answers.sold_to, _not_a_sale),
+        ("--allow-shared", answers.sharing, None),
     ):
         for typed in names:
             owner = next((owner for owner in plan.owners if is_among(owner, [typed])), None)
             if owner is None:
                 known = [owner.name for owner in plan.owners]
-                problem = f"the file has no such owner{did_you_mean(typed, known) or ': omit this'}"
+                problem = f"the file has no such owner{did_you_mean(typed, known) or ': omit the option'}"
             else:
                 problem = mismatch(cluster, plan, owner) if mismatch else ""
 
             if problem:
-                answer = worded(f"{option} {typed!r}", page=f"“{label}” for {typed!r}")
-                yield SheetProblem(None, None, f"{answer} matches nothing, because {problem}")
+                yield SheetProblem(None, None, f"{option} {typed!r} matches nothing, because {problem}")
+
+    for column in answers.confirmed:
+        if plan.changes and column not in plan.doubtful_columns:
+            message = f"--confirm {column} matches nothing, because no such cell is emptied or moved: omit it"
+            yield SheetProblem(None, None, message)
 
 
 def _not_a_rename(cluster: Asker, plan: FleetPlan, owner: ListedOwner) -> str:
@@ -80,7 +85,7 @@ def _not_a_rename(cluster: Asker, plan: FleetPlan, owner: ListedOwner) -> str:
         return ""
     return (
         "this owner exists, and no rename is on record. If a sheet has recorded the rename as a sale, "
-        f"{_way_back()}. Otherwise omit this"
+        f"{_WAY_BACK}"
     )
 
 
@@ -91,13 +96,8 @@ def _not_a_sale(cluster: Asker, plan: FleetPlan, owner: ListedOwner) -> str:
         return ""
     return (
         "this owner has got that name by a rename, and gets no service now. If a sheet has recorded the sale "
-        f"as a rename, {_way_back()}. Otherwise omit this"
+        f"as a rename, {_WAY_BACK}"
     )
-
-
-def _way_back() -> str:
-    undo = worded("run `super-node fleet undo`", page="undo that sheet")
-    return f"{undo}, and then apply the file again"
 
 
 def _was_renamed(cluster: Asker, owner: ListedOwner) -> bool:

@@ -136,11 +136,10 @@ def _compare(
     plan = plan_for(roster, advance=advance)
     if protect_undos(cluster, roster, plan, begin_step(progress, "reading the audit trail")):
         plan = plan_for(roster, advance=begin_step(progress, "comparing", len(sheet.entries)))
-    if not sheet.errors:  # an invalid cell may hide an owner
-        plan.errors += unmatched_answers(cluster, plan, answers)
     if plan.errors:
         return plan, roster
 
+    plan.unmatched += unmatched_answers(cluster, plan, answers)
     refuse_capped_points(cluster, settings, plan)
     return plan, roster
 

@@ -1,8 +1,10 @@
 """Finds the values of a fleet file that would replace a change made elsewhere: by a form or a command.
 
-A file does not say how old it is, so every such value is a conflict. So is an account that the owner has had
-before, even if another file or an undo has replaced it. ledger/enrollment/edits.py records the changes.
-A health check counts as one value, and so does a postal address.
+A file does not say how old it is, so every such value is a conflict. ledger/enrollment/edits.py records the
+changes. A health check counts as one value, and so does a postal address.
+
+An owner's former accounts are known. So a former account is a conflict even if another file has replaced it,
+and an account that the owner has never had is none.
 """
 
 from __future__ import annotations
@@ -54,11 +56,13 @@ class Conflicts:
         self, current: ListedFollower | ListedOwner, field: str, row: int | None, fields: Fields
     ) -> bool:
         """Return whether the plan must leave out these changes to a field."""
-        edit = _edit_of(current, field)
-        if edit is None and _returns_to_former_account(current, fields):
-            edit = _edit_of(current, FORMER_ACCOUNTS)
+        if field == OwnerField.ACCOUNT:
+            edit = _account_edit(current, *fields[field])
+        else:
+            edit = _edit_of(current, field)
         if edit is None or not fields:
             return False
+
         kind = EditSubject.OWNER if isinstance(current, ListedOwner) else EditSubject.FOLLOWER
         conflict = Conflict(kind, current.id, current.name, row, edit, fields)
         is_kept = not self._overwrite(conflict)
@@ -70,11 +74,17 @@ def _edit_of(current: ListedFollower | ListedOwner, field: str) -> Edit | None:
     return next((edit for edit in current.edits if edit.field == field), None)
 
 
-def _returns_to_former_account(current: ListedFollower | ListedOwner, fields: Fields) -> bool:
-    """Return whether the fields replace an account with a former one. Filling an empty one reverts nothing
-    that could be paid."""
-    old, new = fields.get(OwnerField.ACCOUNT, (None, None))
-    return bool(old and new) and new.lower() in map(str.lower, replaced(current, FORMER_ACCOUNTS))
+def _account_edit(owner: ListedFollower | ListedOwner, old: str | None, new: str | None) -> Edit | None:
+    """Return the change that another account would take back, if there is one."""
+    edit = _edit_of(owner, OwnerField.ACCOUNT)
+    history = _edit_of(owner, FORMER_ACCOUNTS)
+    if history is None or not new:
+        return edit
+
+    former = replaced(owner, OwnerField.ACCOUNT) + history.former
+    if new.lower() not in map(str.lower, former):
+        return None
+    return edit or (history if old else None)  # a file may enter an account again that a file has emptied
 
 
 def replaced(current: ListedFollower | ListedOwner, field: str) -> tuple[str, ...]:

@@ -7,13 +7,17 @@ partial sort moves details to other rows. Such a file is refused until the opera
 from __future__ import annotations
 
 import shlex
+from collections import defaultdict
 from collections.abc import Collection, Iterable, Iterator
 from typing import NamedTuple
 
+from msgspec.structs import replace
+
+from super_node.ledger.enrollment.edits import FORMER_ACCOUNTS, EditSubject
 from super_node.ledger.enrollment.fleet_replies import ListedFollower
 from super_node.ledger.enrollment.owner_fields import OwnerField
 from super_node.ledger.enrollment.owner_replies import ListedOwner
-from super_node.operations.fleet.conflicts import replaced
+from super_node.operations.fleet.conflicts import Conflict, replaced
 from super_node.operations.fleet.owner_columns import owner_column
 from super_node.operations.fleet.roster import Roster
 from super_node.operations.fleet.sheet import SheetProblem
@@ -45,7 +49,7 @@ class SharedDetail(NamedTuple):
     field: OwnerField
     owner: ListedOwner
     other: ListedOwner
-    is_moved: bool = False  # the file takes it from the other owner
+    is_moved: bool = False  # the other owner has had it, or loses it
 
 
 # --- A rename or a sale
@@ -68,11 +72,13 @@ def undecided(change: NameChange) -> SheetProblem:
 # --- Shared details
 
 
-def shared_details(moves: Collection[Move], roster: Roster) -> list[SharedDetail]:
+def shared_details(
+    moves: Collection[Move], conflicts: Iterable[Conflict], roster: Roster
+) -> list[SharedDetail]:
     """Return the details that owners would get from other owners: any account, whatever changes places, and
     all that a buyer would inherit."""
     details: dict[tuple[str, OwnerField], SharedDetail] = {}
-    for detail in (*_taken_over(moves, roster), *_inherited(moves, roster)):
+    for detail in (*_taken_over(_as_asked(moves, conflicts), roster), *_inherited(moves, roster)):
         details.setdefault((detail.owner.id, detail.field), detail)
     return list(details.values())
 
@@ -101,16 +107,27 @@ def _inherited(moves: Collection[Move], roster: Roster) -> Iterator[SharedDetail
                 yield SharedDetail(row, field, buyer, seller)
 
 
-def _taken_over(moves: Iterable[Move], roster: Roster) -> Iterator[SharedDetail]:
-    """Yield each detail that the file moves from another owner, and each account that another owner keeps."""
+def _as_asked(moves: Iterable[Move], conflicts: Iterable[Conflict]) -> list[tuple[int, ListedOwner]]:
+    """Return each owner's first row, and the owner with all of the file's details. A kept value does not make
+    the other rows of a partial sort right."""
     in_file: dict[str, tuple[int, ListedOwner]] = {}
     for row, _, owner in moves:
         if owner:
             in_file.setdefault(owner.id, (row, owner))
 
+    for conflict in conflicts:
+        if conflict.kind == EditSubject.OWNER and conflict.id in in_file:
+            row, owner = in_file[conflict.id]
+            details = {field: new or "" for field, (_, new) in conflict.fields.items()}
+            in_file[owner.id] = (row, replace(owner, **details))
+    return list(in_file.values())
+
+
+def _taken_over(in_file: Collection[tuple[int, ListedOwner]], roster: Roster) -> Iterator[SharedDetail]:
+    """Yield each detail that the file moves from another owner, and each account that is or was another's."""
     for field in _PERSONAL:
         changed = {}
-        for row, owner in in_file.values():
+        for row, owner in in_file:
             if field.of(owner).lower() != _stored_value(owner, roster, field):
                 changed[owner.id] = (row, owner)
         if not changed:
@@ -119,14 +136,26 @@ def _taken_over(moves: Iterable[Move], roster: Roster) -> Iterator[SharedDetail]
         is_exclusive = field == OwnerField.ACCOUNT
         stored = [owner for owner in roster.current_owners() if is_exclusive or owner.id in changed]
         holders = {field.of(owner).lower(): owner for owner in stored}
+        former_holders = _former_holders(roster) if is_exclusive else {}
         for row, owner in changed.values():
             value = field.of(owner).lower()
             if value and value in holders:
                 holder = holders[value]
                 is_moved = holder.id in changed and _stored_value(holder, roster, field) == value
                 yield SharedDetail(row, field, owner, holder, is_moved)
+            elif value in former_holders and owner.id not in former_holders[value]:
+                yield SharedDetail(row, field, owner, roster.owners[former_holders[value][0]], is_moved=True)
             elif is_exclusive:
                 holders[value] = owner
+
+
+def _former_holders(roster: Roster) -> dict[str, list[str]]:
+    """Return the ids of the owners who have had each account, by the account in lower case."""
+    holders = defaultdict(list)
+    for owner in roster.current_owners():
+        for account in replaced(owner, FORMER_ACCOUNTS):
+            holders[account.lower()].append(owner.id)
+    return holders
 
 
 def _sales(moves: Iterable[Move], roster: Roster) -> Iterator[tuple[int, ListedOwner, ListedOwner]]:

@@ -271,7 +271,7 @@ def _owner_cells(plan: FleetPlan, rows: list[SheetEntry]) -> dict[str, str]:
 def refuse_shared(plan: FleetPlan, moves: list[Move], roster: Roster, answers: SheetAnswers) -> None:
     """Add the errors about owners who would get another owner's details."""
     undecided_names = {change.name for change in plan.name_changes if not _is_answered(change, answers)}
-    for detail in shared_details(moves, roster):
+    for detail in shared_details(moves, plan.conflicts, roster):
         if detail.owner.name in undecided_names:  # a renamed owner keeps their details
             continue
         plan.shared.append(detail)

@@ -78,6 +78,7 @@ class FleetPlan(msgspec.Struct):
     name_changes: list[NameChange] = []  # with or without an answer
     shared: list[SharedDetail] = []  # likewise
     doubtful_columns: list[str] = []  # likewise: see accidents.py
+    unmatched: list[SheetProblem] = []  # see answers.py
     owners: list[ListedOwner] = []  # the ids and names of all owners in the file
     previews: list[Preview] = []  # see pay_changes.py
     not_undoable: list[str] = []  # see undo_outlook.py

@@ -95,9 +95,8 @@ def make_plan(
 
     # A buyer's details apply even if the transfer does not.
     refuse_shared(plan, [(row.entry.row, row.current, row.owner) for row in rows], roster, answers)
-    for row in rows:
-        if row.current and row.current.edits:
-            _keep_edits(row, row.current, roster, conflicts)
+    edited = [(row, row.current) for row in rows if row.current and row.current.edits]
+    asked = [_keep_edits(row, current, roster, conflicts) for row, current in edited]
     if prune:
         _keep_additions(plan, matching, conflicts)
     _refuse_similar_groups(plan, rows, roster, prune=prune)
@@ -106,7 +105,7 @@ def make_plan(
     if "url" in sheet.headers:
         _warn_of_missing_urls(plan, changes.values())
     _order(plan, changes, matching, roster, prune=prune)
-    refuse_accidents(plan, entries, roster, answers.confirmed)
+    refuse_accidents(plan, entries, asked, roster, answers.confirmed)
 
     if not plan.errors:
         plan.warnings += comparison_warnings(_compared(plan, rows, roster))
@@ -236,16 +235,21 @@ def _compared(plan: FleetPlan, rows: list[_MatchedRow], roster: Roster) -> Itera
             )
 
 
-def _keep_edits(row: _MatchedRow, current: ListedFollower, roster: Roster, conflicts: Conflicts) -> None:
-    """Remove the cells from a row that must not replace a change made elsewhere."""
+def _keep_edits(
+    row: _MatchedRow, current: ListedFollower, roster: Roster, conflicts: Conflicts
+) -> FleetChange:
+    """Remove the cells from a row that must not replace a change made elsewhere. Return the change that the
+    row has asked for."""
     row.entry = entry = msgspec.structs.replace(row.entry, fields=dict(row.entry.fields))
     trial = FleetPlan()
     change = _plan_follower(trial, row, roster)
     if change.action == ChangeAction.ENROLL:
         row.stays_retired = conflicts.keeps(current, RETIRED, entry.row, {"state": (RETIRED, ENROLLED)})
 
+    fields = dict(change.fields)
+
     def keeps(field: str) -> bool:
-        step = change.fields.pop(field, None)
+        step = fields.pop(field, None)
         return conflicts.keeps(current, field, entry.row, {field: step} if step else {})
 
     for column in filter(keeps, ("name", "group")):
@@ -255,7 +259,7 @@ def _keep_edits(row: _MatchedRow, current: ListedFollower, roster: Roster, confl
     if keeps("weight"):
         entry.weight = None
     # The other fields are the check's. After an error, the row's cells do not fit the current check.
-    check: Fields = {"check": (HIDDEN, HIDDEN)} if trial.errors else change.fields
+    check: Fields = {"check": (HIDDEN, HIDDEN)} if trial.errors else fields
     if conflicts.keeps(current, "check", entry.row, check):
         entry.fields.pop("url", None)
         entry.options = {}
@@ -264,6 +268,7 @@ def _keep_edits(row: _MatchedRow, current: ListedFollower, roster: Roster, confl
         entry.keeps_url = False
         entry.also = ()
         entry.whole_send = ""
+    return change
 
 
 def _keep_additions(plan: FleetPlan, matching: Matching, conflicts: Conflicts) -> None:

@@ -23,6 +23,7 @@ _TITLES: dict[tuple[EditSubject, str], str] = {
     (EditSubject.FOLLOWER, ChangeAction.RETIRE): "Services to retire",
     (EditSubject.FOLLOWER, "owner"): "Transfers to another owner",
     (EditSubject.OWNER, OwnerField.EMAIL): "Changed email addresses",
+    (EditSubject.OWNER, OwnerField.HOLDER): "Changed account holders",
     (EditSubject.OWNER, OwnerField.NAME): "Renamed owners",
     (EditSubject.FOLLOWER, COUNT): (
         "Number of checks: rows with the same name are one service, which is paid once"
@@ -39,7 +40,7 @@ _TITLES: dict[tuple[EditSubject, str], str] = {
 }
 # The sections that can change an existing owner's pay, or who receives it.
 _MARKED_PARTS: dict[EditSubject, tuple[str, ...]] = {
-    EditSubject.OWNER: (OwnerField.ACCOUNT, OwnerField.EMAIL, OwnerField.NAME),
+    EditSubject.OWNER: (OwnerField.ACCOUNT, OwnerField.HOLDER, OwnerField.EMAIL, OwnerField.NAME),
     EditSubject.FOLLOWER: ("owner", COUNT, ChangeAction.RETIRE, ChangeAction.ENROLL, ChangeAction.CHANGE),
 }
 MARKED_TITLES = {title for (kind, part), title in _TITLES.items() if part in _MARKED_PARTS[kind]}

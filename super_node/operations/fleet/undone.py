@@ -100,10 +100,11 @@ def _takes_back(change: FleetChange | None, entry: ListedAuditEntry, roster: Ros
 def _add_edit(roster: Roster, entry: ListedAuditEntry) -> None:
     kind, subject_id = _subject_of(entry)
     _, field = _FIELDS[entry.action]
-    edit = Edit(field, entry.user, entry.at)
+    former = (entry.old,) if entry.action == AuditAction.OWNER_ACCOUNT and entry.old else ()
+    edit = Edit(field, entry.user, entry.at, former)
     if kind == EditSubject.OWNER:
         owner = roster.owners[subject_id]
-        roster.owners[subject_id] = replace(owner, edits_if_any=(*owner.edits, edit))
+        roster.owners[subject_id] = replace(owner, edits_if_any=(edit, *owner.edits))
     else:
         service = roster.followers[subject_id]
-        roster.followers[subject_id] = replace(service, edits_if_any=(*service.edits, edit))
+        roster.followers[subject_id] = replace(service, edits_if_any=(edit, *service.edits))

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from super_node.ledger.enrollment.account_syntax import OTHER
 from super_node.ledger.money.payment_states import PaymentState
 from super_node.ledger.money.period_replies import ListedPeriod
 from super_node.ledger.money.periods import PeriodState
@@ -9,7 +10,7 @@ from super_node.ledger_client import LedgerClient
 from super_node.operations.payouts import changes
 from super_node.operations.payouts.concern import Concern, ConcernCode
 from super_node.operations.payouts.exports import preview_files
-from super_node.operations.payouts.payment_files import FileRequest, format_of
+from super_node.operations.payouts.payment_files import Export, FileRequest, format_of
 from super_node.operations.payouts.period_payout import PeriodPayout
 from super_node.runtime.asking import Asker
 from super_node.runtime.progress import Progress
@@ -33,11 +34,21 @@ def plan_run(
         if request.names:  # a format that nobody needs in this period is no concern
             files = preview_files(cluster, settings, payout, request).files
             request = request.only({file.format for file in files})
-            warnings = preview_files(cluster, settings, payout, request).warnings
-            obstacles += [Concern(ConcernCode.FILE, text) for text in warnings]
+            obstacles += _of_files(payout, preview_files(cluster, settings, payout, request))
 
     review = changes.review(cluster, payout, progress, with_actions=True)
     return request, obstacles + review.concerns + review.actions
+
+
+def _of_files(payout: PeriodPayout, export: Export) -> list[Concern]:
+    """Return the files' warnings, and the payments that no file has although they are not paid by hand."""
+    concerns = [Concern(ConcernCode.FILE, text) for text in export.warnings]
+    by_hand = {payment.owner for payment in payout.result.payments if payment.account.startswith(OTHER)}
+    for payment in export.left_out:
+        if payment.owner not in by_hand:
+            text = f"no file would pay {payment.owner}: {payment.reason}"
+            concerns.append(Concern(ConcernCode.FILE, text, [payment.owner], amount=payment.amount))
+    return concerns
 
 
 def files_to_write(request: FileRequest, payout: PeriodPayout) -> FileRequest:

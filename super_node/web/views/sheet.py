@@ -25,7 +25,7 @@ from super_node.ledger.arguments import MAX_REASON_BYTES
 from super_node.ledger.enrollment.owner_fields import OwnerField
 from super_node.operations.corrections import CorrectionRequest, unpaid_periods
 from super_node.operations.fleet.accidents import CONFIRMED_LABEL
-from super_node.operations.fleet.answers import SheetAnswers
+from super_node.operations.fleet.answers import NO_ANSWERS, SheetAnswers
 from super_node.operations.fleet.apply import PartlyAppliedError, apply_sheet, plan_sheet
 from super_node.operations.fleet.export import example_file, export_file
 from super_node.operations.fleet.handover import RENAMED_LABEL, SHARED_LABEL, SOLD_LABEL
@@ -228,7 +228,9 @@ def _run(operation: Callable[..., FleetPlan], form: SheetForm, sheet: FleetSheet
 
 
 def _answers() -> SheetAnswers:
-    """Return the choices under "Changes to confirm"."""
+    """Return the choices under "Changes to confirm". They do not pass to another file."""
+    if request.files.get("file") and request.form.get("carried"):
+        return NO_ANSWERS
     return SheetAnswers(*(request.form.getlist(field) for field in SheetAnswers._fields))
 
 

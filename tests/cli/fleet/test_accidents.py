@@ -91,12 +91,18 @@ def test_the_page_asks_for_the_same_confirmation_and_marks_the_change(local: Loc
 
     preview = operator.send(refused, "Update the preview", confirmed="weight")
     assert "Changed services (2)" in preview.links
+    another_file = ("other.csv", b"name,weight\nroof,2\nmill,7\n")
+    assert operator.send(preview, "Show", file=another_file).code == 422
     assert "The sheet is applied" in operator.send(preview, "Apply").text
 
 
 def test_an_emptied_owner_is_refused(admin: Admin) -> None:
     assert [*admin.errors("name,owner\nroof,\n")] == [(2, "owner")]
     assert admin.apply("name,owner\nroof,\n", "--confirm", "owner")
+
+
+def test_a_confirmation_cannot_stay_in_a_script(admin: Admin) -> None:
+    assert [*admin.errors("name,weight\nroof,8\n", "--confirm", "url")] == [(None, None)]
 
 
 def test_a_weight_of_1_that_is_typed_or_unchanged_needs_no_confirmation(admin: Admin) -> None:
@@ -119,6 +125,32 @@ def test_values_that_are_only_reordered_are_refused(admin: Admin, column: str) -
     admin.apply(sheet % (column, 7, 2, 3))
     assert [*admin.errors(sheet % (column, 2, 3, 7))] == [(2, column)]
     assert len(admin.apply(sheet % (column, 2, 3, 7), "--confirm", column)) == 3
+
+
+@pytest.mark.parametrize(
+    ("column", "command", "cell"),
+    [
+        ("account", "OWNER SET ann ACCOUNT new@example.com", "new@example.com"),
+        ("email", "OWNER SET ann EMAIL new@example.org", "new@example.org"),
+        ("url", "FOLLOWER SET roof KEEPSECRETS CHECK http://127.0.0.1:9/new", "HOST/new"),
+        ("weight", "FOLLOWER SET roof WEIGHT 9", "9"),
+    ],
+)
+def test_a_kept_value_does_not_hide_a_partial_sort(
+    admin: Admin, column: str, command: str, cell: str
+) -> None:
+    admin.cluster.ok(*command.split())
+    updated = [FLEET[0] | {column: cell}, *FLEET[1:]]
+    for sheet in [updated] if column == "weight" else [updated, FLEET]:  # a former weight is unknown
+        exchanged = text_of(with_cells(sheet, [column], sheet[::-1]))
+        assert column in {name for _, name in admin.errors(exchanged, "--browser-changes", "keep")}
+
+
+def test_an_owner_does_not_get_the_former_account_of_another(admin: Admin) -> None:
+    admin.cluster.ok("OWNER", "SET", "ann", "ACCOUNT", "new@example.com")
+    sheet = "name,owner,account\nmill,bob,ann@example.com\n"
+    assert [*admin.errors(sheet)] == [(2, "account")]
+    assert admin.apply(sheet, "--allow-shared", "bob")
 
 
 def test_owners_who_change_places_with_all_their_details_are_refused(admin: Admin) -> None:
@@ -206,7 +238,8 @@ def outdated(admin: Admin, sheet: Sheet, random: Random) -> bool:
     if role := random.choice(["browser:admin", "admin", ""]):
         admin.cluster.ok("~BY", "olga", role, *command.split())
     elif "RETIRE" in command:
-        admin.apply(newer_sheet, "--prune", "--confirm", "account")
+        if admin.run(newer_sheet, "--prune").code:  # the deleted row had the only account of its owner
+            admin.apply(newer_sheet, "--prune", "--confirm", "account")
     else:
         admin.apply(newer_sheet)
     return bool(role)
@@ -243,10 +276,12 @@ def test_an_accident_is_refused_or_harmless_or_marked(tmp_path: Path, accident: 
         if accident is outdated:
             is_protected = outdated(admin, sheet, random)
         else:
+            if random.random() < 0.5:
+                outdated(admin, sheet, random)
             sheet = accident(sheet, random)
 
         before = read_roster(admin.cluster)
-        result = admin.run(text_of(sheet))
+        result = admin.run(text_of(sheet), *random.choice([(), ("--browser-changes", "keep")]))
         after = read_roster(admin.cluster)
         story = f"seed {seed}:\n{text_of(sheet)}\n{result.out}{result.err}"
         if result.code:

@@ -95,6 +95,7 @@ def test_an_old_copy_does_not_bring_back_an_account_that_a_file_has_replaced(adm
         ("HOST/roof", "HOST/wrong"),
         ("ann@example.org", "ann@example.com"),
         ("Bonn", "Kiel"),
+        (IBAN, OTHER_IBAN),
         ("Bob,,,,,,1\n", "Ann,,,,,,1\nMill,HOST/mill,Bob,,,,,,1\n"),
         ("Barn,HOST/barn,Bob,,,,,,1\n", ""),
     ],
@@ -108,9 +109,13 @@ def test_the_unchanged_file_does_not_take_back_its_undo(admin: Admin, right: str
 
 
 def test_a_corrected_file_applies_after_an_undo(admin: Admin) -> None:
-    wrong_file = OLD.replace("north,2", "south,20")
+    right_file = OLD.replace("north", "south").replace(IBAN, OTHER_IBAN)
+    wrong_file = right_file.replace(",2", ",20")
     undo_after(admin, wrong_file)
-    assert admin.apply(OLD.replace("north", "south")) == {("change", "Roof"): {"group": ("north", "south")}}
+    assert admin.apply(right_file) == {
+        ("change", "Ann"): {"account": (IBAN, OTHER_IBAN)},
+        ("change", "Roof"): {"group": ("north", "south")},
+    }
     assert [*admin.errors(wrong_file)] == [(2, None)]
 
 
@@ -127,6 +132,13 @@ def undo_after(admin: Admin, wrong_file: str) -> None:
     admin.apply(wrong_file, "--prune")
     admin.cluster.run_interval()
     assert admin.cluster.command("fleet", "undo", "--yes").code == 0
+
+
+@pytest.mark.parametrize("role", ["browser:admin", "admin"])
+def test_a_file_can_change_a_changed_account_again(admin: Admin, role: str) -> None:
+    admin.cluster.ok("~BY", "olga", role, "OWNER", "SET", "Ann", "ACCOUNT", OTHER_IBAN)
+    changes = admin.apply(OLD.replace(IBAN, "ann@example.com"))
+    assert changes == {("change", "Ann"): {"account": (OTHER_IBAN, "ann@example.com")}}
 
 
 def test_an_emptied_account_can_be_entered_again(admin: Admin) -> None:

@@ -10,6 +10,7 @@ import pytest
 from super_node.cli.payouts import common
 from super_node.operations.fleet.export import export
 from super_node.operations.fleet.roster import read_roster
+from tests.support.local_cluster import LocalCluster
 from tests.support.local_network import LocalNetwork
 
 
@@ -66,9 +67,15 @@ def test_an_earlier_sheet_is_named_by_its_number(local: LocalNetwork) -> None:
     assert local.run("fleet", "undo", 999, "--yes").code == 1
 
 
-def test_without_a_sheet_the_command_fails(local: LocalNetwork) -> None:
-    assert local.run("fleet", "undo", "--yes").code == 0
-    assert local.run("fleet", "undo", "--yes").code == 1
+def test_a_repeated_command_undoes_no_earlier_sheet(local: LocalNetwork) -> None:
+    apply(local, "a,Ann,2")
+    for is_applied in (True, False):
+        assert local.run("fleet", "undo", "--yes", "--json").json["applied"] == is_applied
+        assert weights(local) == [1, 1]
+
+
+def test_without_a_sheet_the_command_fails() -> None:
+    assert LocalCluster().command("fleet", "undo", "--yes").code == 1
 
 
 class Terminal(io.StringIO):

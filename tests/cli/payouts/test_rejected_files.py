@@ -188,6 +188,13 @@ def test_a_failed_account_stays_failed_under_another_owner(local: LocalNetwork) 
     )
 
 
+def test_a_failed_account_stays_failed_in_another_case(local: LocalNetwork) -> None:
+    owner = FORMATS["paypal"]
+    ok(local, "money", "return", owner, "--reason", "closed")
+    ok(local, "money", "account", owner, ACCOUNTS[owner].upper())
+    assert "money account" in refused(local, "payout", "rest", "--owed", "--paypal", "new")
+
+
 def test_the_page_of_a_reissue_names_a_failed_account(local: LocalNetwork) -> None:
     ok(local, "payout", "second", "--period", local.cluster.close_period(), "--sepa", "second.sepa")
     ok(local, "money", "return", "ann", "--payout", "first", "--reason", "closed")

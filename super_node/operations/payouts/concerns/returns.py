@@ -1,8 +1,11 @@
-"""Finds the accounts from which the last payment came back. A file pays them only if a user confirms it."""
+"""Finds the accounts from which the last payment came back. A file pays them only if a user confirms it.
+
+Accounts are compared in lower case, because PayPal and Ethereum ignore the case of an address.
+"""
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 
 from super_node.ledger.enrollment.account_syntax import OTHER
@@ -43,29 +46,29 @@ def of_draft(scope: Scope, draft: Draft) -> Iterator[Concern]:
 def _returned_since(scope: Scope, serial: int, accounts: Mapping[str, str]) -> dict[str, str]:
     """Return the accounts whose last payment is an earlier payout's, and came back after a transaction."""
     earlier = {payout.name for payout in scope.in_any_currency}
-    returned = [payment for payment in _returned(scope, set(accounts.values())) if payment.payout in earlier]
+    returned = [payment for payment in _returned(scope, accounts.values()) if payment.payout in earlier]
     if not returned:
         return {}
 
     serials = _serials_of_returns(scope, serial)
-    latest = _latest_payments(scope, {payment.account for payment in returned})
+    latest = _latest_payments(scope, {payment.account.lower() for payment in returned})
     came_back = {payment.id for payment in returned if payment.id in serials}
     failed = {account for account, payment in latest.items() if payment.id in came_back}
-    return {owner: account for owner, account in accounts.items() if account in failed}
+    return {owner: account for owner, account in accounts.items() if account.lower() in failed}
 
 
 def _failed_accounts(scope: Scope, accounts: Mapping[str, str]) -> Iterator[Concern]:
     """accounts: by owner. An account has failed for all its owners, whichever of them it was sent for."""
     if not accounts:
         return
-    returned = _returned(scope, set(accounts.values()))
-    latest = _latest_payments(scope, {payment.account for payment in returned})
+    returned = _returned(scope, accounts.values())
+    latest = _latest_payments(scope, {payment.account.lower() for payment in returned})
     refused = _refused_lately(scope, returned, latest)
 
     payees: dict[str, list[Payment]] = {}
     for row in scope.payout.result.payments:
         if row.owner in accounts:
-            payees.setdefault(accounts[row.owner], []).append(row)
+            payees.setdefault(accounts[row.owner].lower(), []).append(row)
 
     for account, rows in payees.items():
         payment = latest.get(account)
@@ -83,10 +86,11 @@ def _concern(event: str, rows: Sequence[Payment], reason: str = "") -> Concern:
     return Concern(ConcernCode.FAILED_ACCOUNT, text, owners, summary=_FAILED)
 
 
-def _returned(scope: Scope, accounts: Collection[str]) -> list[ListedPayment]:
+def _returned(scope: Scope, accounts: Iterable[str]) -> list[ListedPayment]:
     """Return all payments that have ever come back from these accounts."""
     payments = scope.client.money.all_payments(only_returned=True)
-    return [payment for payment in payments if payment.account in accounts and was_sent(payment)]
+    wanted = {account.lower() for account in accounts}
+    return [payment for payment in payments if payment.account.lower() in wanted and was_sent(payment)]
 
 
 def _latest_payments(scope: Scope, accounts: set[str]) -> dict[str, ListedPayment]:
@@ -101,10 +105,11 @@ def _latest_payments(scope: Scope, accounts: set[str]) -> dict[str, ListedPaymen
         missing = accounts - latest.keys()
         for payment in scope.payments_of(payout.name):
             is_under_review = payout.name == scope.payout.name and payment.state.is_open
-            if payment.account not in missing or is_under_review or not was_sent(payment):
+            account = payment.account.lower()
+            if account not in missing or is_under_review or not was_sent(payment):
                 continue
-            if payment.account not in latest or payment.state == PaymentState.RETURNED:
-                latest[payment.account] = payment
+            if account not in latest or payment.state == PaymentState.RETURNED:
+                latest[account] = payment
         if len(latest) == len(accounts):
             break
     return latest
@@ -116,7 +121,7 @@ def _refused_lately(
     """Return the accounts with a late rejection, or with a return after their latest payment was made."""
     refused = set()
     with suppress(NoPermissionError):  # the lookup of the bank's bookings reports that
-        refused = {payment.account for payment in scope.client.money.all_rejections()}
+        refused = {payment.account.lower() for payment in scope.client.money.all_rejections()}
 
         made_at = {}
         for account, payment in latest.items():
@@ -126,8 +131,9 @@ def _refused_lately(
 
         serials = _serials_of_returns(scope, min(made_at.values())) if made_at else {}
         for payment in returned:
-            if payment.account in made_at and serials.get(payment.id, 0) > made_at[payment.account]:
-                refused.add(payment.account)
+            account = payment.account.lower()
+            if account in made_at and serials.get(payment.id, 0) > made_at[account]:
+                refused.add(account)
     return refused
 
 

@@ -5,7 +5,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Container, Mapping
 
 from super_node.ledger.enrollment.followers import ACTIVE, MISSED, Follower
 from super_node.ledger.measurement import counting, pushes
@@ -27,13 +27,17 @@ def _reports(ledger: Ledger, follower: Follower) -> bool:
     return not counting.is_probed(ledger, follower) and follower.id not in ledger.pushes.jobs
 
 
-def close_turns(ledger: Ledger, interval: OpenInterval, outcomes: Mapping[str, int]) -> dict[str, str]:
-    """End the waits that are over, and return the excuse of each turn that is still awaited."""
+def close_turns(
+    ledger: Ledger, interval: OpenInterval, outcomes: Mapping[str, int], probed: Container[str]
+) -> dict[str, str]:
+    """End the waits that are over, and return the excuse of each turn that is still awaited.
+
+    probed: the check that a service had when the interval opened still decides its turn."""
     excuses = {}
     for name, until in list(ledger.awaited.items()):
         has_reported = interval.turns.get(name) is not None
         if has_reported or until <= interval.opened_at or not _reports(ledger, ledger.known(name)):
             del ledger.awaited[name]
-        elif name in interval.turns and outcomes.get(name, MISSED) == MISSED:
+        elif name in interval.turns and name not in probed and outcomes.get(name, MISSED) == MISSED:
             excuses[name] = EXCUSE
     return excuses

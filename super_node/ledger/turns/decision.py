@@ -81,7 +81,7 @@ def decide_turns(
 
     excuses = _incomplete_passes(context, findings, probe_outcomes, outcomes)
     excuses |= _failures_in_windows(ledger, context, interval, findings, outcomes, in_maintenance)
-    excuses |= first_reports.close_turns(ledger, interval, outcomes)
+    excuses |= first_reports.close_turns(ledger, interval, outcomes, probe_outcomes)
     outcomes |= dict.fromkeys(excuses, EXCUSED)
 
     # A banned service is still measured, but it neither earns nor loses points.

@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from pathlib import Path
 from random import Random
+from unittest import mock
 
 import pytest
 
@@ -81,6 +82,21 @@ def test_a_service_without_its_url_has_a_day_for_its_first_report(local: LocalNe
         cluster.run_interval(down=["roof"])
         healths.append(read_roster(cluster).followers["roof"].health)
     assert "down" not in healths[:3] and healths[-1] == "down"
+
+
+def test_a_probe_that_has_failed_counts_although_its_check_is_removed(local: LocalNetwork) -> None:
+    cluster = local.cluster
+    cluster.add_fleet()
+    cluster.run_interval()
+    open_interval = cluster.open_interval
+
+    def open_and_remove() -> None:
+        open_interval()
+        cluster.ok("FOLLOWER", "CHECK", "roof", "OFF")
+
+    with mock.patch.object(cluster, "open_interval", open_and_remove):
+        cluster.run_interval(down=["roof"])
+    assert read_roster(cluster).followers["roof"].health == "down"
 
 
 def test_the_page_asks_for_the_same_confirmation_and_marks_the_change(local: LocalNetwork) -> None:

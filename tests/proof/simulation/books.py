@@ -298,13 +298,15 @@ class Books:
 
     def _check_measured(self, turn: Turn, measured: str, outcomes: dict[str, str]) -> None:
         """A paid turn is uptime and a fined turn is downtime. A missing report that is excused is downtime
-        only if the cluster could receive reports."""
+        only if the cluster could receive reports, and the service has not just lost its check."""
         number, name = turn
+        if outcomes[name] == "hit" and self._needs_report(turn) and not self.terms.is_probed(name):
+            self.terms.awaited.discard(name)
         wanted = {"hit": "up", "missed": "down"}.get(outcomes[name])
         if wanted is None and self._needs_report(turn):
             if self.excused[number]:
                 wanted = "unmeasured"
-            elif any(
+            elif name not in self.terms.awaited and any(
                 each == "hit" and self._needs_report((number, other)) for other, each in outcomes.items()
             ):
                 wanted = "down"

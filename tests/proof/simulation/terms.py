@@ -75,6 +75,7 @@ class Agreements:
     budget_ms: int = 0
     over_budget: int = 0  # announcements that were refused for it
     ended_early: int = 0
+    awaited: set[str] = field(default_factory=set)  # have lost their check, and have not reported since
 
     @property
     def in_force(self) -> bool:
@@ -123,6 +124,8 @@ class Agreements:
             if (after := self._changed(name, before, words, at_ms)) != before:
                 self.latest[name] = after
                 self.announced[name].update(after.away)
+                if before.url and not after.url and self.rules >= 15:
+                    self.awaited.add(name)
 
     def has_group(self, group: str) -> bool:
         return not group or any(each.group == group for each in self.latest.values())

@@ -289,7 +289,7 @@ def upgrade(network: Network, corrected: str) -> None:
 
 def export_and_confirm(network: Network, name: str) -> dict[str | None, Decimal]:
     """Return the amount for each account. Both releases must write the same file, with the books' ids."""
-    network.treasurer(f"payout {name} --sepa {name}.xml", NEW)
+    network.treasurer(f"payout {name} --sepa {name}.xml --yes", NEW)  # Bob's account has returned a payment
     network.treasurer(f"payout {name} --sepa {name}-copy.xml", OLD)
     content = network.file(f"{name}.xml")
     assert network.file(f"{name}-copy.xml") == content

@@ -89,11 +89,14 @@ def not_allowed(detail: SharedDetail) -> SheetProblem:
     allow = worded(
         f"add --allow-shared {shlex.quote(detail.owner.name)} once", page=f"choose “{SHARED_LABEL}”"
     )
+    noun = column.noun
     if detail.is_moved:
+        if detail.field.of(detail.other).lower() != detail.field.of(detail.owner).lower():
+            noun = f"former {noun}"
         fix = f"{CHECK_ROWS}. If this is right, {allow}"
     else:
         fix = f"enter their own {column.noun}, or leave it empty. If both use it, {allow}"
-    message = f"{detail.owner.name!r} would get the {column.noun} of {detail.other.name!r}: {fix}"
+    message = f"{detail.owner.name!r} would get the {noun} of {detail.other.name!r}: {fix}"
     return SheetProblem(detail.row, column.name, message)
 
 

@@ -165,7 +165,7 @@ def test_a_kept_value_does_not_hide_a_partial_sort(
 def test_an_owner_does_not_get_the_former_account_of_another(admin: Admin) -> None:
     admin.cluster.ok("OWNER", "SET", "ann", "ACCOUNT", "new@example.com")
     sheet = "name,owner,account\nmill,bob,ann@example.com\n"
-    assert [*admin.errors(sheet)] == [(2, "account")]
+    assert "former account" in admin.errors(sheet)[2, "account"]
     assert admin.apply(sheet, "--allow-shared", "bob")
 
 

@@ -192,8 +192,8 @@ class Connection:
         """
         data = replies[0] if len(replies) == 1 else b"".join(replies)
         self.reply_bytes = len(data)
+        self.server.record_replies(self, replies)  # first, so that whoever has a reply finds it counted
         self.send(data)
-        self.server.record_replies(self, replies)
 
         self.request = None
         self.busy = False

@@ -80,6 +80,19 @@ def test_answers_after_close_are_dropped(server: ServerState, pair: tuple[Connec
     assert wire.until_closed() == b""
 
 
+def test_a_reply_is_counted_before_the_client_can_read_it(
+    server: ServerState, pair: tuple[Connection, Wire], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    connection, _ = pair
+    meter = server.meter
+    counts_at_send = []
+    monkeypatch.setattr(
+        connection, "send", lambda _: counts_at_send.append((dict(meter.errors), meter.bytes_out))
+    )
+    connection.deliver([b"+OK\r\n", b"-ERR no\r\n"])
+    assert counts_at_send == [({"ERR": 1}, 14)]
+
+
 @pytest.mark.parametrize(("subscribed", "limit"), [(False, 64 * 1024 * 1024), (True, 8 * 1024 * 1024)])
 def test_output_is_bounded(pair: tuple[Connection, Wire], subscribed: bool, limit: int) -> None:
     connection, _ = pair

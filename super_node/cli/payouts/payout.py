@@ -150,8 +150,8 @@ def _add_steps(group: OptionGroup) -> None:
         "--yes",
         action="store_true",
         help="answer yes to the question before an approval, before a step that pays twice if the money was "
-        "already sent, or before a file pays an account that has returned a payment; without a terminal, "
-        "such a step fails otherwise",
+        "already sent, or before a file or --paid covers an account that has returned a payment; without a "
+        "terminal, such a step fails otherwise",
     )
 
 

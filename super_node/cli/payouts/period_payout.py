@@ -33,11 +33,11 @@ from super_node.ledger.measurement.uptime import percent
 from super_node.ledger.money.journal import LEDGER_USER, is_zero
 from super_node.ledger.money.payment_states import PaymentState
 from super_node.ledger.money.payments import Line
-from super_node.ledger.points.payout_replies import PayoutDescription
+from super_node.ledger.points.payout_replies import PayoutDescription, PayoutStatus
 from super_node.operations.pay_histories import PayHistories
 from super_node.operations.payouts import approvals, changes, downloads, exports, money_list, unattended
 from super_node.operations.payouts.concern import Concern, ConcernCode
-from super_node.operations.payouts.concerns import before_paying, with_doubts, with_files
+from super_node.operations.payouts.concerns import before_marking_paid, before_paying, with_doubts, with_files
 from super_node.operations.payouts.downloads import list_notes
 from super_node.operations.payouts.owed_payout import pay_owed
 from super_node.operations.payouts.payment_files import Export, FileRequest
@@ -98,19 +98,18 @@ def run(
     """Check the paths, run the payout, and write its output. existing: the payout that has this name.
 
     Raises the errors of pay_period, DeclinedError, SpreadsheetError and StatementError."""
-    name, request = options.name, payment_files.requested(options)
+    request = payment_files.requested(options)
     if options.unattended and options.dry_run and existing and existing.complete_at:
         check_period(existing, options.period)
         _preview_unattended_repeat(cluster, settings, request, existing)
         return
     kind = "dry run of payout" if options.dry_run else "payout"
-    payment_files.check_paths(request, name, new=existing is None)
-    if options.xlsx is not None:
-        check_target(options.xlsx, f"{kind} {name}")
-    if options.statements is not None:
-        statements.check(options.statements, name, dry_run=options.dry_run)
+    _check_paths(options, kind, request, is_new=existing is None)
     if existing is None and not (options.dry_run or options.unattended):
         _confirm_paying_again(cluster, options)
+    if options.paid and existing and existing.state == PayoutStatus.TO_PAY:
+        _confirm_sent_by_hand(cluster, settings, options, existing)
+
     shared = read_if_possible(cluster)
     variables = read_variables(options.config, settings.payouts)
     settings, request = _with_shared(shared, settings, request)
@@ -119,18 +118,40 @@ def run(
         payout, request = _pay_unattended(cluster, settings, options, request, existing, pay)
     else:
         payout = pay(dry_run=options.dry_run)
+    _report(cluster, settings, options, kind, payout, request)
+
+
+def _check_paths(options: argparse.Namespace, kind: str, request: FileRequest, *, is_new: bool) -> None:
+    payment_files.check_paths(request, options.name, new=is_new)
+    if options.xlsx is not None:
+        check_target(options.xlsx, f"{kind} {options.name}")
+    if options.statements is not None:
+        statements.check(options.statements, options.name, dry_run=options.dry_run)
+
+
+def _report(
+    cluster: Asker,
+    settings: Settings,
+    options: argparse.Namespace,
+    kind: str,
+    payout: PeriodPayout,
+    request: FileRequest,
+) -> None:
+    """Print the payout and its review, approve it if the options say so, and write its files and lists."""
     _print(cluster, options, kind, payout)
     review = _review(cluster, options, payout)
-    found = review.concerns + review.actions
+    concerns = review.concerns + review.actions
     if options.approve:
         payout = _approve(cluster, settings, options, payout)
+
     export = None
     if request.names and options.dry_run:
         planned = exports.preview_files(cluster, settings.payouts, payout, request)
         _print_lines(options, payment_files.lines(planned, verb="would write"))
     elif request.names:
-        export, found = _write_payment_files(cluster, settings, options, payout, request, found)
+        export, concerns = _write_payment_files(cluster, settings, options, payout, request, concerns)
         _print_lines(options, payment_files.lines(export))
+
     has_lists = options.json or options.csv or options.xlsx
     if has_lists and export:  # the lists must have the new states
         payout = with_books(cluster, payout)
@@ -138,26 +159,35 @@ def run(
     written = _write_lists(cluster, settings, options, kind, payout, books)
     if export:
         written["payment_files"] = export
+
     if options.json:
-        shown = run_as_json(name, payout.run, serial=payout.serial)
-        shown |= {
-            "sha256": payout.recorded and payout.recorded.sha256,
-            "warnings": [each.text for each in found if each.is_warning],
-            "concerns": concerns_as_json(found),
-            "changes": changes_as_json(review.changes),
-            "cancelled": changes_as_json(review.cancelled),
-            "outages": outages_as_json(review),
-            **written,
-        }
-        shown |= {
-            "needs_approval": payout.needs_approval,
-            "approval": _approval_as_json(payout),
-            "payments": [*map(payment_as_json, payout.payments)],
-            "books": books,
-        }
-        print_json(shown | money_list.json_fields(payout.period, payout.plan, payout.listed))
+        print_json(_as_json(payout, review, concerns, written, books))
     elif payout.run.to_pay and not options.csv:
         _print_next_steps(options, payout)
+
+
+def _as_json(
+    payout: PeriodPayout,
+    review: changes.Review,
+    concerns: list[Concern],
+    written: dict[str, Any],
+    books: money_list.SavedBooks | None,
+) -> dict[str, Any]:
+    return {
+        **run_as_json(payout.name, payout.run, serial=payout.serial),
+        "sha256": payout.recorded and payout.recorded.sha256,
+        "warnings": [concern.text for concern in concerns if concern.is_warning],
+        "concerns": concerns_as_json(concerns),
+        "changes": changes_as_json(review.changes),
+        "cancelled": changes_as_json(review.cancelled),
+        "outages": outages_as_json(review),
+        **written,
+        "needs_approval": payout.needs_approval,
+        "approval": _approval_as_json(payout),
+        "payments": [*map(payment_as_json, payout.payments)],
+        "books": books,
+        **money_list.json_fields(payout.period, payout.plan, payout.listed),
+    }
 
 
 def _pay_unattended(
@@ -210,6 +240,18 @@ def _confirm_paying_again(cluster: Asker, options: argparse.Namespace) -> None:
     if about_undone := before_paying(cluster, period_name(options.period or ""), options.name):
         print_concerns(about_undone)
         confirm("Pay again?", is_answered=False)
+
+
+def _confirm_sent_by_hand(
+    cluster: Asker, settings: Settings, options: argparse.Namespace, existing: PayoutDescription
+) -> None:
+    """Ask before --paid marks a payout whose file may have been refused, so that nothing was sent."""
+    if options.yes:
+        return
+    check_period(existing, options.period)
+    if failed := before_marking_paid(cluster, settings.payouts, existing):
+        print_concerns(failed)
+        confirm("No payment file was written. Have you sent all payments yourself?", is_answered=False)
 
 
 def _review(cluster: Asker, options: argparse.Namespace, payout: PeriodPayout) -> changes.Review:

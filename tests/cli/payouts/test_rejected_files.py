@@ -169,6 +169,29 @@ def test_only_a_file_with_the_failed_account_asks_and_only_once(local: LocalNetw
     ok(local, "payout", "third", "--period", local.cluster.close_period(), "--sepa", "third.sepa")
 
 
+@pytest.mark.parametrize("way", ["owed", "period"])
+def test_a_script_that_ignores_the_refusal_marks_nothing_as_paid(local: LocalNetwork, way: str) -> None:
+    ok(local, "money", "return", "ann", "--reason", "closed")
+    selection = ["--owed"] if way == "owed" else ["--period", local.cluster.close_period()]
+    ok(local, "payout", "second", *selection)
+    refused(local, "payout", "second", "--sepa", "second.sepa")
+
+    text = refused(local, "payout", "second", "--paid")
+    assert "money account ann" in text and "No payment file was written" in text
+    assert not in_state(local, "paid", "second")
+
+    ok(local, "payout", "second", "--paid", "--yes")
+    assert not in_state(local, "due", "second")
+
+
+def test_a_payout_from_the_list_asks_nothing_once_the_account_is_corrected(local: LocalNetwork) -> None:
+    ok(local, "money", "return", "ann", "--reason", "closed")
+    ok(local, "payout", "second", "--period", local.cluster.close_period())
+    ok(local, "money", "account", "ann", NEW_IBAN)
+    ok(local, "payout", "second", "--paid")
+    assert in_state(local, "paid", "second") == ACCOUNTS.keys()
+
+
 def test_the_other_owners_can_be_paid_first(local: LocalNetwork) -> None:
     ok(local, "money", "return", "ann", "--reason", "closed")
     export = ("payout", "second", "--period", local.cluster.close_period(), "--sepa", "second.sepa")

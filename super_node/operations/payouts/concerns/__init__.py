@@ -26,6 +26,7 @@ from super_node.operations.payouts.concerns import amounts, bank, gaps, payees, 
 from super_node.operations.payouts.concerns.scope import Scope
 from super_node.operations.payouts.exports import Draft
 from super_node.operations.payouts.period_payout import PeriodPayout
+from super_node.operations.payouts.review import read_payout
 from super_node.operations.payouts.runs import RunState
 from super_node.runtime.asking import Asker, NoPermissionError
 from super_node.runtime.progress import Progress, quiet
@@ -101,6 +102,15 @@ def with_doubts(cluster: Asker, draft: Draft) -> Draft:
     """Return a draft whose doubts include the accounts that have returned a payment. Raises ClusterError."""
     with closing(Scope(cluster, draft.payout)) as scope:
         return draft._replace(doubts=[*draft.doubts, *returns.of_draft(scope, draft)])
+
+
+def before_marking_paid(cluster: Asker, settings: PayoutSettings, payout: PayoutDescription) -> list[Concern]:
+    """Return the failed accounts of a payout without a file, whose file may have been refused for them."""
+    books = LedgerClient(cluster).money.payout(payout.name)
+    if books is None or books.exports or books.is_imported:
+        return []
+    with closing(Scope(cluster, read_payout(cluster, settings, payout))) as scope:
+        return list(returns.of_unsent(scope))
 
 
 def with_files(about_payout: Sequence[Concern], draft: Draft, settings: PayoutSettings) -> list[Concern]:

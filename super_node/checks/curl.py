@@ -38,7 +38,8 @@ MOST_HEADER_LINES = 5000
 UNREAD_CHAINS = 9
 # Automatic renewal begins when about a third of a certificate's lifetime is left, so it has failed at this
 # share. If CERT fails the check even earlier, the notice still comes _LEAST_NOTICE of the lifetime before.
-_RENEWAL_OVERDUE, _LEAST_NOTICE = 1 / 4, 1 / 16
+_RENEWAL_OVERDUE = 1 / 4
+_LEAST_NOTICE = 1 / 16
 _DAY_S = 86_400
 # The same on every node. The first is offered in the handshake, and is the cheapest.
 _KEY_EXCHANGES = "X25519:P-256:P-384:P-521:X448:ffdhe2048:ffdhe3072:ffdhe4096"
@@ -249,7 +250,8 @@ def judge_expiry(result: Result, check: Endpoint, validity: Validity | None) -> 
 
     days_left = math.floor((validity.expires - time.time()) / _DAY_S)
     if result.saw in PASSED and check.certificate_days and days_left < check.certificate_days:
-        result.saw, result.number = FindingCode.CERTIFICATE_ENDS, max(days_left, 0)
+        result.saw = FindingCode.CERTIFICATE_ENDS
+        result.number = max(days_left, 0)
     note_expiry(result, check.dialed, validity, check.certificate_days or 0)
     return result
 

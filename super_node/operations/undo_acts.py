@@ -115,7 +115,7 @@ class ActUndo:
 
     @property
     def cautions(self) -> list[str]:
-        """Those of `remainders_in_words` that may not occur."""
+        """The effects that may remain after the undo, such as downtime, as sentences."""
         return in_words({kind: self.remainders[kind] for kind in POSSIBLE})
 
     @property

@@ -17,6 +17,7 @@ import msgspec
 from super_node.ledger.enrollment.audit import AuditEntry
 from super_node.ledger.enrollment.audit_actions import ActKind, AuditAction
 from super_node.ledger.enrollment.edit_record import Edit
+from super_node.ledger.enrollment.fleet_replies import ListedAuditEntry
 from super_node.ledger.enrollment.owner_fields import OwnerField
 from super_node.ledger.enrollment.owners import ADDRESS_LENGTHS
 from super_node.runtime.rules import Rules
@@ -27,6 +28,10 @@ class EditSubject(StrEnum):
 
     FOLLOWER = "follower"
     OWNER = "owner"
+
+    def id_in(self, entry: AuditEntry | ListedAuditEntry) -> str:
+        """Return the id of this kind of subject in an audit entry."""
+        return (entry.owner if self == EditSubject.OWNER else entry.follower) or ""
 
 
 # The values of Edit.field that are not the name of an attribute.
@@ -159,8 +164,7 @@ def _changed(entry: AuditEntry) -> tuple[EditSubject, str, str] | None:
         return None
 
     kind, field = CHANGED_FIELDS[action]
-    subject_id = entry.owner if kind == EditSubject.OWNER else entry.follower
-    return kind, subject_id or "", field
+    return kind, kind.id_in(entry), field
 
 
 def _is_first_value(entry: AuditEntry) -> bool:

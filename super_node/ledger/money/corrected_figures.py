@@ -145,10 +145,10 @@ def value_with(
 
 
 class FirstOwner(NamedTuple):
-    """A follower's first owner who was not undone, or "". since: 0 unless earlier owners were undone."""
+    """A follower's earliest owner, apart from those whom an undo has removed."""
 
-    owner: str
-    since: int
+    owner: str  # empty if there is none
+    since: int  # when the time of the last removed owner ends, or 0
 
 
 def first_owner(terms: Terms, records: Sequence[Correction]) -> FirstOwner:

@@ -23,7 +23,7 @@ from super_node.operations.fleet.planning import make_plan
 from super_node.operations.fleet.roster import Roster, read_roster
 from super_node.operations.fleet.sheet import FleetSheet, SheetProblem
 from super_node.operations.fleet.undialable import address_problems
-from super_node.operations.fleet.undone import protect_undos
+from super_node.operations.fleet.undone import with_undos
 from super_node.operations.plans import find_plan
 from super_node.raft.formatting import counted
 from super_node.runtime.asking import Asker, BatchAsker, ClusterError, NoPermissionError, parse_info
@@ -134,7 +134,8 @@ def _compare(
     advance = begin_step(progress, "comparing", len(sheet.entries))
     plan_for = partial(make_plan, sheet, prune=prune, answers=answers, overwrite=overwrite)
     plan = plan_for(roster, advance=advance)
-    if protect_undos(cluster, roster, plan, begin_step(progress, "reading the audit trail")):
+    if protected := with_undos(cluster, roster, plan, begin_step(progress, "reading the audit trail")):
+        roster = protected
         plan = plan_for(roster, advance=begin_step(progress, "comparing", len(sheet.entries)))
     if plan.errors:
         return plan, roster

@@ -29,22 +29,27 @@ _FIELDS = CHANGED_FIELDS | {AuditAction.OWNER_REMOVE: (EditSubject.OWNER, "remov
 _OPPOSITES = {AuditAction.RETIRE: AuditAction.ENROLL, AuditAction.OWNER_REMOVE: AuditAction.OWNER_ADD}
 
 
-def protect_undos(cluster: Asker, roster: Roster, plan: FleetPlan, advance: Callable[[int], None]) -> bool:
-    """Add an edit to the roster for each value of an undo that the plan takes back as a whole.
+def with_undos(
+    cluster: Asker, roster: Roster, plan: FleetPlan, advance: Callable[[int], None]
+) -> Roster | None:
+    """Return a copy of the roster with an edit for each value of an undo that the plan takes back as a whole.
 
-    Return whether there is such an undo, so that the plan must be made again. `advance` counts entries.
-    Raises ClusterError."""
+    Return None if there is no such undo. `advance` counts entries. Raises ClusterError."""
     if all(change.action == ChangeAction.ADD for change in plan.changes):
-        return False
+        return None
 
     changes = {(change.kind, change.id): change for change in plan.changes}
-    is_taken_back = False
+    taken_back = []
     for entries in _standing_undos(cluster, advance):
         if all(_takes_back(changes.get(_subject_of(entry)), entry, roster) for entry in entries):
-            is_taken_back = True
-            for entry in entries:
-                _add_edit(roster, entry)
-    return is_taken_back
+            taken_back += entries
+    if not taken_back:
+        return None
+
+    protected = replace(roster, followers=dict(roster.followers), owners=dict(roster.owners))
+    for entry in taken_back:
+        _add_edit(protected, entry)
+    return protected
 
 
 def _standing_undos(cluster: Asker, advance: Callable[[int], None]) -> list[list[ListedAuditEntry]]:
@@ -66,7 +71,7 @@ def _standing_undos(cluster: Asker, advance: Callable[[int], None]) -> list[list
 
 def _subject_of(entry: ListedAuditEntry) -> _Subject:
     kind, _ = _FIELDS[entry.action]
-    return kind, (entry.owner if kind == EditSubject.OWNER else entry.follower) or ""
+    return kind, kind.id_in(entry)
 
 
 def _takes_back(change: FleetChange | None, entry: ListedAuditEntry, roster: Roster) -> bool:

@@ -232,7 +232,7 @@ def test_a_list_keeps_what_is_not_paid(tmp_path: Path, suffix: str, then: str) -
         lost.ok("MONEY RETURN", payments["0042"].id, "closed")
         lost.live(1)
         lists.append(lost.write(tmp_path / f"late.{suffix}", "late", "--owed"))
-        lost.payout("late", "--paid")
+        lost.payout("late", "--paid", "--yes")
     restored.restore(*lists, *lists)
     assert other_doubts(restored) == ([("other balance", ["0042"])] if then == "paid again" else [])
     if then == "paid again":  # it may also have been a bonus, so the operator decides

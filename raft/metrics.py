@@ -11,7 +11,7 @@ from importlib import import_module
 from itertools import accumulate
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-from .meter import Histogram
+from .application.meter import Histogram
 from .node import RaftNode, meter_of, report_of
 from .status import NodeState
 

@@ -25,8 +25,8 @@ The threads
     unlink              Disk                  a deleted file, while its space is released
     release             LifeCycle             the files and sockets, if a blocked thread has outlived stop()
 
-A handshake thread passes the socket of a RaftClient to handle_client. An *application* (raft/application.py)
-may have client threads of its own, which do the same.
+A handshake thread passes the socket of a RaftClient to handle_client. An *application*
+(raft/application/application.py) may have client threads of its own, which do the same.
 """
 
 from __future__ import annotations
@@ -45,18 +45,17 @@ from typing import Any, Self
 
 from msgspec.structs import replace
 
-from .access import Raft
 from .adapter.application import Adapter
-from .adapter.client_messages import NodeReport
-from .adapter.requests import REMOVE, TRANSFER
-from .application import Application
+from .application.application import Application
+from .application.meter import SAMPLE_INTERVAL_S, RaftMeter
+from .application.request import NEVER, Request
+from .calls.client_messages import NodeReport
+from .calls.requests import REMOVE, TRANSFER
 from .core.messages import AppendEntries, Entry, RequestVote
 from .core.state import Role
-from .life_cycle import LifeCycle
-from .meter import SAMPLE_INTERVAL_S, RaftMeter
-from .opening import check_arguments, check_may_take_part, open_node
+from .life_cycle.opening import check_arguments, check_may_take_part, open_node
+from .life_cycle.states import LifeCycle
 from .peers.messages import PeerMessage, Ping
-from .request import NEVER, Request
 from .settings import Member, Settings, load_settings
 from .settings.paths import check_data_dir, with_absolute_paths
 from .state_machine import Machine
@@ -68,8 +67,9 @@ from .system.alarm import Alarm
 from .system.compiling import mypyc_attr
 from .system.heap import release_free_pages
 from .system.sockets import Stream
-from .threads import DISK_WATCH, WORKER
+from .system.threads import DISK_WATCH, WORKER
 from .version import OtherReleaseError
+from .worker.access import NodeAccess
 from .worker.clock import Clock, SystemClock
 from .worker.disk_watch import watch_disk
 from .worker.loop import QUICK_DRAIN_S, Loop
@@ -98,8 +98,8 @@ class RaftNode[Command = Any, Question = Any, Result = Any, Answer = Any](NodeMe
     parameters from the machine's `apply` and `query`.
 
     A program with a protocol and ports of its own passes an `application` instead of a machine. That is a
-    subclass of Application (raft/application.py), or a function that returns one. Unlike StateMachine, that
-    interface may change between releases.
+    subclass of Application (raft/application/application.py), or a function that returns one. Unlike
+    StateMachine, that interface may change between releases.
     """
 
     def __init__(
@@ -111,7 +111,7 @@ class RaftNode[Command = Any, Question = Any, Result = Any, Answer = Any](NodeMe
         rng: random.Random | None = None,
         machine: Machine[Command, Question, Result, Answer] | None = None,
         on_leadership: Callable[[bool], object] | None = None,
-        application: Callable[[Raft], Application] | None = None,
+        application: Callable[[NodeAccess], Application] | None = None,
     ) -> None:
         check_arguments(node_id, settings, machine, on_leadership, application)
         loaded = settings if settings is not None else load_settings("config.yaml")
@@ -131,7 +131,7 @@ class RaftNode[Command = Any, Question = Any, Result = Any, Answer = Any](NodeMe
         self._election = Alarm(clock.monotonic_ms, self.settings.raft.election_timeout_ms[0])
         self._heartbeat = Alarm(clock.monotonic_ms, self.settings.raft.heartbeat_interval_ms)
 
-        raft = Raft(self._raft_loop, self._on_fatal)
+        raft = NodeAccess(self._raft_loop, self._on_fatal)
         self._adapter: Adapter | None = None  # the application for a user's machine
         if machine is not None:
             self._adapter = Adapter(raft, machine, on_leadership)
@@ -455,7 +455,8 @@ class RaftNode[Command = Any, Question = Any, Result = Any, Answer = Any](NodeMe
         except BaseException:
             self._life.undo_start()
             raise
-        release_free_pages()  # return the memory that was used to read the log's files to the system
+        if self._raft_loop.application.owns_process:
+            release_free_pages()  # return the memory that was used to read the log's files to the system
 
     # --- stopping -------------------------------------------------------------------------------------
 
@@ -555,6 +556,11 @@ class RaftNode[Command = Any, Question = Any, Result = Any, Answer = Any](NodeMe
             self._adapter.lifecycle.on_fatal(error)
             self._raft_loop.end()
         self._life.end_waiting()
+
+
+def own_process(node: RaftNode) -> None:
+    """Declare that this process exists for the node, which may then fork. Call it before start()."""
+    node._raft_loop.application.owns_process = True
 
 
 def report_of(node: RaftNode) -> NodeReport:

@@ -11,9 +11,9 @@ from enum import StrEnum
 
 import msgspec
 
-from .figures import Figures
-from .formatting import numbered
+from .peers.figures import Figures
 from .settings import Member, Settings
+from .text.formatting import numbered
 from .version import FIRST_RULES, VERSION
 
 # In a local network, a node with more than this many unapplied entries is catching up, and not merely busy.
@@ -21,7 +21,7 @@ MAX_NORMAL_LAG = 100
 
 
 class NodeState(StrEnum):
-    """The states of a node's life cycle. raft/life_cycle.py has the transitions."""
+    """The states of a node's life cycle. raft/life_cycle/states.py has the transitions."""
 
     NEW = "new"
     STARTING = "starting"

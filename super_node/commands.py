@@ -22,11 +22,11 @@ from itertools import pairwise
 from operator import methodcaller
 from typing import Any, NamedTuple, TypeAlias
 
-from super_node.raft.replies import OK as OK
-from super_node.raft.replies import Error as Error
-from super_node.raft.replies import RefusedError as RefusedError
-from super_node.raft.replies import Reply as Reply
-from super_node.raft.replies import Simple as Simple
+from super_node.raft.application.replies import OK as OK
+from super_node.raft.application.replies import Error as Error
+from super_node.raft.application.replies import RefusedError as RefusedError
+from super_node.raft.application.replies import Reply as Reply
+from super_node.raft.application.replies import Simple as Simple
 from super_node.runtime.rules import OLDEST_RUNNING
 
 

@@ -7,10 +7,10 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING, Any, TypeVar
 
 from super_node.raft import node as raft
-from super_node.raft.access import Raft
-from super_node.raft.application import Application
+from super_node.raft.application.application import Application
 from super_node.raft.state_machine import Machine
 from super_node.raft.system.compiling import mypyc_attr
+from super_node.raft.worker.access import NodeAccess
 from super_node.raft.worker.clock import Clock
 from super_node.runtime.figures import Figures
 from super_node.settings import Settings, load_settings
@@ -55,7 +55,7 @@ class RaftNode(raft.RaftNode[Command, Question, Result, Answer]):
         if self._adapter is not None:
             self._adapter.meter.figures = Figures()  # its pongs have the same fields as the program's
 
-    def _assemble(self, access: Raft) -> Application:
+    def _assemble(self, access: NodeAccess) -> Application:
         from super_node.server.assembly import Assembly  # here, because a machine needs none of its libraries
 
         self._assembly = Assembly(access)

@@ -52,7 +52,7 @@ from super_node.pay.calendar import period_at
 from super_node.pay.compute import Payee, PayoutResult, compute
 from super_node.pay.plan import Plan
 from super_node.pay.record import PeriodInfo
-from super_node.raft import sessions as session_table
+from super_node.raft.application import sessions as session_table
 from super_node.raft.settings.values import all_keys
 from super_node.runtime.program import ROOT
 from super_node.runtime.rules import Rules

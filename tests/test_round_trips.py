@@ -9,14 +9,14 @@ from hypothesis import strategies as st
 from super_node.clients.resp import encode_reply
 from super_node.commands import Error, Simple
 from super_node.machine.transactions import decode_transaction, encode_transaction
-from super_node.raft.batch import decode_batch, encode_batch
+from super_node.raft.application.batch import decode_batch, encode_batch
+from super_node.raft.application.sessions import pack, unpack
 from super_node.raft.core.configuration import (
     Configuration,
     Server,
     decode_configuration,
     encode_configuration,
 )
-from super_node.raft.sessions import pack, unpack
 from tests.proof.fuzz.machine_targets import VOCABULARY
 from tests.support.examples import examples
 

@@ -167,19 +167,18 @@ LAYERS = (
 )
 # The same inside raft/.
 RAFT_LAYERS = (
-    ("raft.figures", "raft.formatting", "raft.quantities", "raft.replies", "raft.system", "raft.version"),
+    ("raft.system", "raft.text", "raft.version"),
     ("raft.settings",),
     ("raft.security",),
-    ("raft.core", "raft.modes", "raft.state_machine"),
+    ("raft.core", "raft.state_machine"),
     ("raft.storage", "raft.peers"),
-    ("raft.batch", "raft.failures", "raft.meter", "raft.status"),
-    ("raft.request", "raft.sessions", "raft.threads"),
-    ("raft.replicated", "raft.services", "raft.life_cycle"),
-    ("raft.application",),
+    ("raft.application", "raft.status"),
     ("raft.worker",),
-    ("raft.access", "raft.opening"),
+    ("raft.life_cycle", "raft.values"),
+    ("raft.calls",),
+    ("raft.machine", "raft.client"),
+    ("raft.client_service",),
     ("raft.adapter",),
-    ("raft.client",),
     ("raft.node", "raft.backup"),
     ("raft.metrics", "raft.cli"),
     ("raft",),
@@ -236,7 +235,8 @@ def test_a_running_product_uses_the_raft_only_through_its_interface() -> None:
         for importer, module in all_imports()
         if part_of(importer) not in ("raft", "restore") and module.startswith(parts)
     }
-    assert {module for _, module in reaching} == {"raft.worker.clock"}, reaching  # a Protocol and a constant
+    allowed = {"raft.worker.access", "raft.worker.clock"}  # the clock is a Protocol and a constant
+    assert {module for _, module in reaching} == allowed, reaching
 
 
 def loaded_by(module: str) -> set[str]:

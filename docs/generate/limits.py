@@ -57,7 +57,7 @@ from super_node.notify import mail_servers, messages, notifier
 from super_node.operations import effects
 from super_node.pay import bank_archives, bank_replies, paypal, safe, sepa
 from super_node.pay.bank_replies import MAX_BYTES
-from super_node.raft import sessions
+from super_node.raft.application import sessions
 from super_node.raft.security import pem
 from super_node.raft.settings import files
 from super_node.raft.worker import forwarded, membership

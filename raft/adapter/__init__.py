@@ -1,1 +1,1 @@
-"""Implements raft/application.py for a user's StateMachine. Start reading at application.py."""
+"""Joins a user's machine, calls and clients to a node. Start reading at application.py."""

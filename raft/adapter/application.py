@@ -1,12 +1,12 @@
-"""Adapter connects a user's StateMachine to a node, by implementing Application (raft/application.py).
+"""Adapter connects a user's StateMachine to a node, by implementing Application (raft/application/).
 
-RaftNode.propose and the other calls become requests (calls.py). The worker, the one thread that runs the Raft
-loop, routes them like any other request. It applies them to the user's state machine (machine.py), and
-completes their futures. The user's code therefore normally runs on the worker: the machine's methods, the
+RaftNode.propose and the other calls become requests (raft/calls/). The worker, the one thread that runs the
+Raft loop, routes them like any other request. It applies them to the user's state machine (raft/machine/),
+and completes their futures. The user's code therefore normally runs on the worker: the machine's methods, the
 leadership hook and the futures' callbacks. While the disk blocks the worker, the disk-watch thread calls the
 hook and fails the late calls, and keeps the worker from resuming meanwhile.
 
-The calls of a RaftClient become requests too (clients.py), and take the same path.
+The calls of a RaftClient become requests too (raft/client_service/), and take the same path.
 """
 
 from __future__ import annotations
@@ -18,27 +18,14 @@ from typing import Final
 
 import msgspec
 
-from ..access import Raft
-from ..application import Application
-from ..failures import BUSY
-from ..peers.frames import DECODE_ERRORS
-from ..peers.messages import ApplicationMessage, Pong
-from ..replicated import ReplicatedMachine
-from ..replies import OK, Error
-from ..request import Request
-from ..settings.keys import RaftMember
-from ..state_machine import StateMachine
-from ..version import PACKAGE
-from ..worker.applier import COMMANDS_PER_ITERATION
-from ..worker.startup import servers_of
-from ..worker.writes import MAX_ENTRY_COMMANDS
-from . import plain
-from .calls import Calls
-from .client_messages import SNAPSHOT, NodeReport
-from .clients import ClientService
-from .codec import COMMAND, Codec
-from .machine import AdaptedMachine, is_user_command
-from .requests import (
+from ..application.application import Application
+from ..application.failures import BUSY
+from ..application.replicated import ReplicatedMachine
+from ..application.replies import OK, Error
+from ..application.request import Request
+from ..calls.calls import Calls
+from ..calls.client_messages import SNAPSHOT, NodeReport
+from ..calls.requests import (
     ADD,
     PROTOCOL,
     QUERY,
@@ -50,9 +37,22 @@ from .requests import (
     CommandWeight,
     MachineRequest,
 )
+from ..client_service.clients import ClientService
+from ..machine.machine import AdaptedMachine, is_user_command
+from ..machine.upgrades import Upgrades
+from ..machine.watches import Watches
+from ..peers.frames import DECODE_ERRORS
+from ..peers.messages import ApplicationMessage, Pong
+from ..settings.keys import RaftMember
+from ..state_machine import StateMachine
+from ..values import plain
+from ..values.codec import COMMAND, Codec
+from ..version import PACKAGE
+from ..worker.access import NodeAccess
+from ..worker.applier import COMMANDS_PER_ITERATION
+from ..worker.startup import servers_of
+from ..worker.writes import MAX_ENTRY_COMMANDS
 from .services import AdapterServices
-from .upgrades import Upgrades
-from .watches import Watches
 
 log = logging.getLogger(__name__)
 
@@ -88,9 +88,11 @@ class _Forwarded(MachineRequest):
 
 
 class Adapter(Application):
-    """Connects a user's StateMachine to the node. raft/application.py documents the overridden methods."""
+    """Connects a user's StateMachine to the node. The base class documents the overridden methods."""
 
-    def __init__(self, raft: Raft, machine: object, on_leadership: Callable[[bool], object] | None) -> None:
+    def __init__(
+        self, raft: NodeAccess, machine: object, on_leadership: Callable[[bool], object] | None
+    ) -> None:
         user_machine = _checked_machine(machine, on_leadership)
         super().__init__()
         self._codec = Codec(type(user_machine))

@@ -12,19 +12,19 @@ from contextlib import ExitStack
 from functools import partial
 from weakref import WeakValueDictionary
 
-from ..access import Raft
+from ..application.request import NEVER
+from ..application.services import PeerPort, Services
+from ..calls.calls import Calls
+from ..client_service.client_port import ClientPort
+from ..client_service.clients import ClientService
+from ..machine.collector import COLLECTOR
 from ..peers.reachability import why_unreachable
-from ..request import NEVER
 from ..security.certificates import Certificates, certificates_of
-from ..services import PeerPort, Services
 from ..state_machine import StateMachine
 from ..system.quiet_log import QuietLog
 from ..system.sockets import Stream
-from ..threads import NodeThreads
-from .calls import Calls
-from .client_port import ClientPort
-from .clients import ClientService
-from .collector import COLLECTOR
+from ..system.threads import NodeThreads
+from ..worker.access import NodeAccess
 
 log = logging.getLogger(__name__)
 
@@ -41,11 +41,11 @@ _used_machines: WeakValueDictionary[int, StateMachine] = WeakValueDictionary()
 
 
 class AdapterServices(Services):
-    """The Services for a user's StateMachine. raft/services.py documents the overridden methods."""
+    """The Services for a user's StateMachine. The base class documents the overridden methods."""
 
     client_service: ClientService  # set by the adapter before open()
 
-    def __init__(self, raft: Raft, machine: StateMachine, calls: Calls) -> None:
+    def __init__(self, raft: NodeAccess, machine: StateMachine, calls: Calls) -> None:
         self.client_port: ClientPort | None = None  # None until open()
         self._raft = raft
         self._node_id = raft.node_id

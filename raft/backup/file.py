@@ -33,7 +33,7 @@ from typing import Annotated
 import msgspec
 
 from ..core.messages import Entry, EntryKind
-from ..modes import LIBRARY, configured_name, is_library_cluster, title_of
+from ..settings.modes import LIBRARY, configured_name, is_library_cluster, title_of
 from ..storage.disk import Disk, ReadOnlyDisk, read_part
 from ..storage.errors import CorruptSnapshotError, StorageError
 from ..storage.snapshot_format import MAGIC, MAX_CHUNK, SnapshotEncoder, SnapshotHeader

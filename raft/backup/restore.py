@@ -19,9 +19,9 @@ from msgspec.structs import replace
 
 from ..core.configuration import Configuration, encode_configuration
 from ..core.messages import Entry, EntryKind
-from ..modes import LIBRARY
 from ..peers.lineage import restored_id
 from ..settings import Settings
+from ..settings.modes import LIBRARY
 from ..storage.confirmed import ConfirmedFile
 from ..storage.disk import Disk, ReadOnlyDisk
 from ..storage.errors import StorageError

@@ -8,7 +8,7 @@ from datetime import UTC, datetime
 from pathlib import Path
 
 from ..core.messages import Entry
-from ..modes import configured_name, is_library_cluster, title_of
+from ..settings.modes import configured_name, is_library_cluster, title_of
 from ..storage import diverged, identity
 from ..storage.disk import ReadOnlyDisk
 from ..storage.errors import DamageError, DirectoryLockedError, StorageError

@@ -12,9 +12,9 @@ from ..backup.errors import BackupError, TransferError
 from ..backup.file import BackupFile, check_target, write_backup
 from ..backup.sources import contents_of_directory, contents_of_stream
 from ..client.direct import NodeConnection
-from ..formatting import listed
 from ..settings import Settings, load_settings
 from ..state_machine import NotAppliedError
+from ..text.formatting import listed
 from .options import add_timeout
 from .output import ProgressBar, command_line, print_json
 from .survey import Answer, survey_cluster

@@ -14,10 +14,10 @@ from pathlib import Path
 
 import msgspec
 
-from ..formatting import capitalized
 from ..security.authority import certify_node, make_ca, make_certificate
 from ..security.certificates import client_name
 from ..settings import Settings, load_settings
+from ..text.formatting import capitalized
 from .options import add_config, add_json, config_arguments, parse_node_id
 
 DEFAULT_DIR = Path("certs")

@@ -10,11 +10,11 @@ from typing import NamedTuple
 import msgspec
 
 from ..client.handle import RaftClient
-from ..formatting import capitalized
 from ..settings import ClusterSettings, Settings, load_settings
 from ..settings.conflicts import check_cluster
 from ..settings.keys import RaftMember
 from ..state_machine import IndeterminateError, NotAppliedError
+from ..text.formatting import capitalized
 from .options import add_config, add_json, add_timeout, parse_node_id
 from .output import CommandFailedError, command_line, print_json, print_table, shown_address
 from .survey import Survey, survey_cluster

@@ -11,9 +11,9 @@ from ..backup.directories import find_leftovers
 from ..backup.errors import RestoreError
 from ..backup.file import BackupFile
 from ..backup.restore import restore
-from ..formatting import numbered
 from ..settings import ConfigError, Settings, load_settings
 from ..settings.paths import with_absolute_paths
+from ..text.formatting import numbered
 from .backup import backup_fields, describe_backup
 from .output import ProgressBar, command_line, print_json, print_table, shown_address
 from .survey import ask_nodes

@@ -7,9 +7,9 @@ from collections.abc import Iterator
 
 import msgspec
 
-from ..formatting import numbered
 from ..settings import load_settings
 from ..status import NodeStatus, describe_wait
+from ..text.formatting import numbered
 from .output import command_line, print_json, print_table
 from .survey import Answer, Survey, survey_cluster
 

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from queue import Empty, SimpleQueue
 from threading import Thread
 
-from ..adapter.client_messages import NodeReport
+from ..calls.client_messages import NodeReport
 from ..client.direct import NodeConnection
 from ..peers.lineage import supersedes
 from ..settings import Member, Settings

@@ -17,21 +17,21 @@ from functools import partial
 from os import getpid
 from typing import NamedTuple
 
-from ..adapter.calls import Call, Calls
-from ..adapter.channel import READ_BYTES, Channel
-from ..adapter.client_messages import ClientMessage, Goodbye, View, decode_server_message
-from ..adapter.codec import Codec
+from ..application.failures import Unavailable
+from ..application.request import NEVER
+from ..calls.calls import Call, Calls
+from ..calls.channel import READ_BYTES, Channel
+from ..calls.client_messages import ClientMessage, Goodbye, View, decode_server_message
 from ..core.invariants import ProtocolViolation
-from ..failures import Unavailable
 from ..peers.dialer import Dialer, Handover, Outgoing
 from ..peers.frames import DECODE_ERRORS, FrameError, MessageError
 from ..peers.handshake import Address, Welcome
-from ..request import NEVER
 from ..security.certificates import Certificates
 from ..settings import Settings
 from ..system.quiet_log import QuietLog
 from ..system.sockets import Buffer, Poller, Stream
-from ..threads import CLIENT
+from ..system.threads import CLIENT
+from ..values.codec import Codec
 from ..worker.clock import SystemClock
 from .dispatcher import Dispatcher
 from .greeting import greet

@@ -9,9 +9,8 @@ from typing import Any, Self
 
 import msgspec
 
-from ..adapter import plain
-from ..adapter.channel import MAX_MESSAGE_BYTES, READ_BYTES, frame_of
-from ..adapter.client_messages import (
+from ..calls.channel import MAX_MESSAGE_BYTES, READ_BYTES, frame_of
+from ..calls.client_messages import (
     CONFIRM,
     PIECE,
     REPORT,
@@ -24,13 +23,14 @@ from ..adapter.client_messages import (
     decode_report,
     decode_server_message,
 )
-from ..adapter.replies import FAILED, decode_failure
 from ..peers.frames import DECODE_ERRORS, FrameDecoder, FrameError
 from ..peers.handshake import Address, HandshakeError, NoTlsError, wrap_outgoing
 from ..security.certificates import Certificates
 from ..settings import Settings
 from ..state_machine import NotAppliedError
 from ..system.sockets import Stream
+from ..values import plain
+from ..values.replies import FAILED, decode_failure
 from .greeting import client_certificates, greet
 
 _GRACE_S = 0.5  # the node's own refusal at a timeout has this long to arrive

@@ -8,7 +8,7 @@ run only if every copy was refused. raft/worker/forwarding.py does the same for 
 A query or a watch changes nothing, so it is simply sent to each new leader. A change of the members has no
 session, so it is sent again only after a refusal.
 
-raft/adapter/client_messages.py describes the messages. Times are monotonic ms.
+raft/calls/client_messages.py describes the messages. Times are monotonic ms.
 """
 
 from __future__ import annotations
@@ -17,8 +17,19 @@ from collections import deque
 from collections.abc import Callable
 from typing import Final
 
-from ..adapter.calls import HOW_TO_UPGRADE, Call
-from ..adapter.client_messages import (
+from ..application.failures import (
+    INDETERMINATE,
+    NO_SPACE,
+    Busy,
+    Indeterminate,
+    SessionRefused,
+    Unavailable,
+    decode_error,
+)
+from ..application.replies import Error
+from ..application.request import NEVER, Target
+from ..calls.calls import HOW_TO_UPGRADE, Call
+from ..calls.client_messages import (
     MAX_TIMEOUT_MS,
     Ask,
     ClientMessage,
@@ -29,14 +40,11 @@ from ..adapter.client_messages import (
     View,
     Write,
 )
-from ..adapter.replies import encode_reply
-from ..adapter.requests import TYPED_PROTOCOL, CommandWeight
+from ..calls.requests import TYPED_PROTOCOL, CommandWeight
 from ..core.configuration import Server
 from ..core.invariants import ProtocolViolation
-from ..failures import INDETERMINATE, NO_SPACE, Busy, Indeterminate, SessionRefused, Unavailable, decode_error
 from ..peers.frames import DECODE_ERRORS
-from ..replies import Error
-from ..request import NEVER, Target
+from ..values.replies import encode_reply
 from ..worker.forwarding import MAX_JOINED_BYTES
 from ..worker.housekeeping import HOUSEKEEPING_MS
 from ..worker.requests import LAST_RETRY_MS, RETRY_MS

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from ..modes import LIBRARY
 from ..peers.handshake import CLIENT_PROTOCOL, Hello, Welcome, introduce
 from ..security.certificates import Certificates, files_of
 from ..settings import ConfigError, Settings
+from ..settings.modes import LIBRARY
 from ..settings.paths import beside_config, with_absolute_paths
 from ..system.sockets import Stream
 

@@ -1,6 +1,6 @@
 """RaftClient: the handle through which any process calls a cluster that replicates a StateMachine.
 
-A call is encoded as on a node (raft/adapter/calls.py). The client's own thread (connections.py) passes it to
+A call is encoded as on a node (raft/calls/calls.py). The client's own thread (connections.py) passes it to
 the dispatcher (dispatcher.py), which sends it to the leader, and again after a failover.
 """
 
@@ -11,12 +11,12 @@ from concurrent.futures import Future
 from os import getpid
 from typing import Any, Self
 
-from ..adapter.calls import Calls
-from ..adapter.codec import Codec
-from ..adapter.requests import REMOVE, TRANSFER
+from ..calls.calls import Calls
+from ..calls.requests import REMOVE, TRANSFER
 from ..settings import Settings, load_settings
 from ..state_machine import Machine, StateMachine
 from ..system.forks import no_fork
+from ..values.codec import Codec
 from ..version import PACKAGE
 from .connections import Connections
 from .greeting import client_certificates

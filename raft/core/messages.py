@@ -20,7 +20,7 @@ class EntryKind(IntEnum):
     """The meaning of an entry's data. The numbers are stored on disk and sent to peers. Never change them."""
 
     NOOP = 0  # a leader's first entry in its term (paper section 8)
-    COMMANDS = 1  # a batch of the application's commands: raft/batch.py
+    COMMANDS = 1  # a batch of the application's commands: raft/application/batch.py
     CONFIGURATION = 2  # a cluster configuration (thesis chapter 4)
 
 

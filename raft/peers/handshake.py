@@ -14,7 +14,7 @@ A silent or slow stranger therefore costs only one helper thread for DEADLINE_S 
 With `security.tls`, the whole connection uses TLS, and each side's certificate proves its node id.
 
 A RaftClient begins with the same handshake, but with CLIENT_PROTOCOL and without a node id. Both sides then
-send the messages of raft/adapter/client_messages.py. Such a connection never carries a message of the Raft.
+send the messages of raft/calls/client_messages.py. Such a connection never carries a message of the Raft.
 """
 
 from __future__ import annotations
@@ -29,9 +29,9 @@ from typing import NamedTuple
 
 import msgspec
 
-from ..modes import configured_name
 from ..security.certificates import Certificates, client_name, node_name
 from ..security.tls import FIRST_BYTE, TlsSocket, reason
+from ..settings.modes import configured_name
 from ..system.sockets import Stream
 from ..version import FIRST_RULES
 from .frames import (

@@ -30,8 +30,8 @@ from functools import partial
 from msgspec.structs import replace
 
 from ..core.state import CoreState, Role
-from ..modes import LIBRARY, Mode, describe_mode_mismatch, how_to_replace
 from ..security.certificates import Certificates
+from ..settings.modes import LIBRARY, Mode, describe_mode_mismatch, how_to_replace
 from ..system.quiet_log import QuietLog
 from ..system.sockets import Stream
 from ..version import FIRST_RULES

@@ -13,7 +13,7 @@ import msgspec
 
 from ..core.configuration import Server
 from ..core.messages import Message
-from ..figures import Figures
+from .figures import Figures
 
 
 class Ping(msgspec.Struct, frozen=True, array_like=True, tag="pi", gc=False):
@@ -32,7 +32,7 @@ class Standing(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
 
 class Schema(msgspec.Struct, frozen=True, array_like=True):
-    """What the code of a user's StateMachine supports, or what its cluster requires (adapter/upgrades.py)."""
+    """What the code of a user's StateMachine supports, or what its cluster requires (machine/upgrades.py)."""
 
     version: int = 1
     names: frozenset[str] = frozenset()  # the classes, fields and constants in its commands and its state
@@ -72,8 +72,9 @@ class Forward(msgspec.Struct, frozen=True, array_like=True, tag="fw"):
     protocol: int  # selects the application's encoding of the replies
     commands: list[list[bytes]]
     # The name of one of the sender's sessions, and a sequence number within that session (thesis 6.3). The
-    # cluster executes each number only once, so the message can safely be sent again (raft/sessions.py).
-    # They are b"" and 0 for a control command, which is for the leader itself instead of the state machine.
+    # cluster executes each number only once, so the message can safely be sent again
+    # (raft/application/sessions.py). They are b"" and 0 for a control command, which is for the leader itself
+    # instead of the state machine.
     session: bytes = b""
     number: int = 0
 
@@ -81,9 +82,9 @@ class Forward(msgspec.Struct, frozen=True, array_like=True, tag="fw"):
 class ForwardReply(msgspec.Struct, frozen=True, array_like=True, tag="fwr"):
     """The reply to Forward. It has either one encoded reply per command, or one error for all commands.
 
-    If `error` is set, `replies` is empty. The error's first word is its code (raft/failures.py). After
-    INDETERMINATE, the commands may have been executed. Every other code means that this particular message
-    has executed nothing. SESSION means that the message's session cannot be used.
+    If `error` is set, `replies` is empty. The error's first word is its code (raft/application/failures.py).
+    After INDETERMINATE, the commands may have been executed. Every other code means that this particular
+    message has executed nothing. SESSION means that the message's session cannot be used.
     """
 
     request_id: int
@@ -105,7 +106,8 @@ class DigestReport(msgspec.Struct, frozen=True, array_like=True, omit_defaults=T
 class ApplicationMessage(msgspec.Struct, frozen=True, array_like=True):
     """The base class of the messages that the application on top of Raft defines for itself.
 
-    Each subclass needs a tag, and must be in the application's `message_types` (raft/application.py)."""
+    Each subclass needs a tag, and must be in the application's `message_types`
+    (raft/application/application.py)."""
 
 
 NodeMessage: TypeAlias = Ping | Pong | Forward | ForwardReply | DigestReport

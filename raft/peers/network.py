@@ -23,8 +23,8 @@ from collections.abc import Callable, Mapping
 
 import msgspec
 
-from ..modes import LIBRARY, Mode
 from ..security.certificates import Certificates
+from ..settings.modes import LIBRARY, Mode
 from ..system.forks import no_fork
 from ..system.quiet_log import QuietLog
 from ..system.sockets import Buffer, Poller, listen

@@ -16,7 +16,7 @@ from typing import Any
 import msgspec
 from msgspec import inspect
 
-from ..quantities import UNITS, parse_whole
+from ..text.quantities import UNITS, parse_whole
 from .files import NOT_UTF_8, ODD_SPACE, is_misread
 from .keys import ConfigError, Settings
 

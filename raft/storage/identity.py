@@ -16,7 +16,7 @@ from typing import Annotated
 import msgspec
 
 from ..core.configuration import Server
-from ..modes import Mode, describe_mode_mismatch
+from ..settings.modes import Mode, describe_mode_mismatch
 from . import hard_state, segments, snapshot_format
 from .disk import Disk, replace_file, sync_and_read_file
 from .errors import DamageError, DirectoryLockedError, FormatVersionError, IdentityError, StorageError

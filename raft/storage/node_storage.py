@@ -16,7 +16,7 @@ from pathlib import Path
 
 from ..core.configuration import ConfigurationFormatError, Server, decode_configuration
 from ..core.effects import HardState
-from ..modes import LIBRARY, Mode
+from ..settings.modes import LIBRARY, Mode
 from .confirmed import ConfirmedFile
 from .disk import Disk, ensure_directory
 from .errors import DamageError

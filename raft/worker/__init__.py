@@ -2,5 +2,5 @@
 
 *The worker* is the thread that runs that loop, and an *iteration* is one pass of that loop.
 The worker owns each part unless the part's docstring says otherwise. *The machine* is the replicated state
-machine (raft/replicated.py). A parameter named `now` is monotonic time in milliseconds.
+machine (raft/application/replicated.py). A parameter named `now` is monotonic time in milliseconds.
 """

@@ -8,11 +8,11 @@ slow work. An iteration's *budget* is a cost of COMMANDS_PER_ITERATION.
 
 from __future__ import annotations
 
-from ..application import Application
-from ..batch import decode_batch
+from ..application.application import Application
+from ..application.batch import decode_batch
+from ..application.replicated import ReplicatedMachine
 from ..core.core import RaftCore
 from ..core.messages import Entry, EntryKind
-from ..replicated import ReplicatedMachine
 from .clock import Clock
 from .digests import DigestComparison
 from .writes import InFlight, Proposals

@@ -31,7 +31,7 @@ from enum import Enum
 from functools import partial
 from pathlib import Path
 
-from ..replicated import NICE, ReplicatedMachine
+from ..application.replicated import NICE, ReplicatedMachine
 from ..storage.errors import DiskFullError, NoSnapshotError
 from ..storage.snapshots import SnapshotStore
 from ..system.isolated_fork import fork_isolated

@@ -14,8 +14,8 @@ from collections.abc import Mapping
 from math import inf
 from typing import Protocol
 
-from ..formatting import short_duration
-from ..meter import CLOCK, RaftMeter
+from ..application.meter import CLOCK, RaftMeter
+from ..text.formatting import short_duration
 from .member_clocks import AGREEMENT_MS, MemberClocks
 
 # LogClock's docstring explains the four rules that use these constants.

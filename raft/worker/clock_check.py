@@ -9,9 +9,9 @@ from __future__ import annotations
 
 import logging
 
+from ..application.meter import CLOCK, RaftMeter
+from ..application.request import NEVER
 from ..core.state import CoreState, Role
-from ..meter import CLOCK, RaftMeter
-from ..request import NEVER
 from .clock import LogClock
 from .pings import PingBoard
 

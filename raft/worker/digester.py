@@ -9,8 +9,8 @@ import time
 from collections.abc import Callable
 from dataclasses import dataclass
 
+from ..application.replicated import ReplicatedMachine
 from ..core.invariants import InvariantError
-from ..replicated import ReplicatedMachine
 from ..storage.errors import NoSnapshotError
 from .child import Child, ChildResult, fork_result
 

@@ -29,10 +29,10 @@ from __future__ import annotations
 import logging
 import re
 
+from ..application.replicated import ReplicatedMachine
 from ..core.core import RaftCore
-from ..modes import LIBRARY, Mode
 from ..peers.messages import DigestReport
-from ..replicated import ReplicatedMachine
+from ..settings.modes import LIBRARY, Mode
 from ..storage.errors import DivergedError
 from .child import Child
 from .digester import ComputedDigest, Digester

@@ -22,10 +22,10 @@ from collections.abc import Mapping
 from contextlib import suppress
 from pathlib import Path
 
+from ..application.failures import NO_SPACE
+from ..application.meter import FULL_DISK, RaftMeter
 from ..core.core import RaftCore
 from ..core.state import Role
-from ..failures import NO_SPACE
-from ..meter import FULL_DISK, RaftMeter
 from ..storage.disk import DiskCall
 from .interfaces import Log
 from .router import RequestRouter

@@ -6,7 +6,7 @@ import time
 
 from ..storage.disk import Disk
 from ..storage.errors import HungDiskError
-from ..threads import WORKER, NodeThreads
+from ..system.threads import WORKER, NodeThreads
 from .disk_trouble import DiskWatch
 from .loop import Loop
 

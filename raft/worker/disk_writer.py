@@ -7,8 +7,8 @@ import threading
 from collections.abc import Callable
 from typing import Any
 
+from ..application.meter import FULL_DISK, RaftMeter
 from ..core.effects import AppendLog, HardState, LogOperation, TruncateLog
-from ..meter import FULL_DISK, RaftMeter
 from ..storage.errors import DiskFullError
 from .clock import Clock
 from .interfaces import Storage

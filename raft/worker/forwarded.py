@@ -1,8 +1,9 @@
 """The leader's side of forwarding: checks a Forward, turns it into a request, and sends the ForwardReply.
 
 A Forward is the message with which a node passes its clients' commands to the leader. Commands for the state
-machine come with a *session* and a sequence number, which identify a resent Forward (raft/sessions.py). A
-*frame* is one message on a connection between nodes, and carries at most 16 MiB.
+machine come with a *session* and a sequence number, which identify a resent Forward
+(raft/application/sessions.py). A *frame* is one message on a connection between nodes, and carries at most 16
+MiB.
 """
 
 from __future__ import annotations
@@ -10,14 +11,14 @@ from __future__ import annotations
 from collections.abc import Callable
 from functools import partial
 
-from ..application import Application
-from ..batch import encode_commands
-from ..failures import REPLY_TOO_LARGE, SessionRefused
+from ..application.application import Application
+from ..application.batch import encode_commands
+from ..application.failures import REPLY_TOO_LARGE, SessionRefused
+from ..application.replicated import ONCE
+from ..application.replies import Error, Reply
+from ..application.request import Request, Target
+from ..application.sessions import is_node_session
 from ..peers.messages import Forward, ForwardReply
-from ..replicated import ONCE
-from ..replies import Error, Reply
-from ..request import Request, Target
-from ..sessions import is_node_session
 from .writes import size_of
 
 MAX_COMMANDS = 4096  # in one Forward

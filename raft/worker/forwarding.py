@@ -2,9 +2,9 @@
 
 A Forward, the message with those writes, can be sent again, even to the next leader, and is still executed
 only once. That is because it carries the name of a *session* and a sequence number, and the replicated state
-stores the replies to each session's latest number (raft/sessions.py). The node has SESSIONS sessions, and
-each has at most one Forward in flight. Requests that arrive while all sessions are busy share the next
-Forward. If the leader is lost, the same Forward is sent to the next leader, which may be this node.
+stores the replies to each session's latest number (raft/application/sessions.py). The node has SESSIONS
+sessions, and each has at most one Forward in flight. Requests that arrive while all sessions are busy share
+the next Forward. If the leader is lost, the same Forward is sent to the next leader, which may be this node.
 
 Each transmission of a Forward is a *copy*. A copy is *open* while its commands may have been executed and the
 result is unknown. A refusal, such as "not the leader", closes a copy, because the leader has then executed
@@ -24,9 +24,8 @@ import itertools
 from collections import deque
 from functools import partial
 
-from ..application import Application
-from ..core.state import CoreState
-from ..failures import (
+from ..application.application import Application
+from ..application.failures import (
     NO_SPACE,
     NOT_TAKEN,
     UNKNOWN_COMMAND,
@@ -36,10 +35,11 @@ from ..failures import (
     Unavailable,
     decode_error,
 )
+from ..application.replies import OK, Error
+from ..application.request import NEVER, Request, Target
+from ..application.sessions import MAX_NAME_BYTES
+from ..core.state import CoreState
 from ..peers.messages import Forward, ForwardReply
-from ..replies import OK, Error
-from ..request import NEVER, Request, Target
-from ..sessions import MAX_NAME_BYTES
 from .forwarded import OnceRequest, may_accept, request_in
 from .interfaces import Network
 from .requests import RETRY_MS, Requests

@@ -7,10 +7,10 @@ without peers also stops its heartbeat timer, because nobody would receive the h
 
 from __future__ import annotations
 
+from ..application.replicated import DIGEST
 from ..core.messages import AppendEntries, AppendEntriesResponse
 from ..core.state import Role
 from ..peers.messages import PeerMessage, Ping
-from ..replicated import DIGEST
 from .parts import OwningLoop, Parts
 
 HOUSEKEEPING_MS = 10.0

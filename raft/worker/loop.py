@@ -2,11 +2,11 @@
 
 raft/core/ has the algorithm, which does no I/O. The *worker* is the one thread that runs this loop, and an
 *iteration* is one pass of it. The *machine* is the replicated state machine. The *application* supplies the
-machine and the clients (raft/application.py). Start reading at Loop.iterate.
+machine and the clients (raft/application/application.py). Start reading at Loop.iterate.
 
 The path of a write
 -------------------
-1. RaftNode.propose calls Calls.propose (raft/adapter/calls.py), which queues a Request with Requests.enqueue.
+1. RaftNode.propose calls Calls.propose (raft/calls/calls.py), which queues a Request with Requests.enqueue.
    An application may instead read its clients' requests from their sockets, in run().
 2. _route_requests takes the Request, and sends its commands to the leader in a Forward (forwarding.py), which
    arrives in _receive. The leader passes its own Forward to itself, so that it can be resent after a
@@ -16,7 +16,7 @@ The path of a write
 5. _receive: the leader's core counts the responses, and commits the entry once a majority has it.
 6. _apply_and_reply: every node applies the entry (applier.py). The leader replies to the entry's requests.
 7. OnceRequest.reply (forwarded.py) sends a ForwardReply. It reaches Forwarding.on_reply through
-   Inbox.receive, or by a direct call on the leader. Call.end (raft/adapter/calls.py) completes the future.
+   Inbox.receive, or by a direct call on the leader. Call.end (raft/calls/calls.py) completes the future.
 
 An application can spare the leader's own writes the Forward: see router.py.
 """
@@ -34,16 +34,16 @@ from contextlib import suppress
 from functools import partial
 from threading import get_ident
 
-from ..application import Application
+from ..application.application import Application
+from ..application.failures import STOPPING
+from ..application.request import NEVER, Request
 from ..core.configuration import Configuration
 from ..core.effects import Effects
 from ..core.invariants import ProtocolViolation
 from ..core.messages import AppendEntries, AppendEntriesResponse, Message, RequestVote, TimeoutNow
 from ..core.state import Role
-from ..failures import STOPPING
 from ..peers.confirmations import Confirmations
 from ..peers.messages import Forward, PeerMessage
-from ..request import NEVER, Request
 from ..settings import Settings
 from ..status import NodeStatus
 from ..storage.errors import HungDiskError
@@ -81,7 +81,7 @@ class Loop:
         self.rng = rng
         self.run_id = f"{rng.getrandbits(160):040x}"
         # Each node's last known term and committed index, which reveal a disk that was restored to an older
-        # state. raft/opening.py loads the values of earlier runs.
+        # state. raft/life_cycle/opening.py loads the values of earlier runs.
         self.confirmations = Confirmations()
         self.is_built = False
         self.worker_ends = threading.Event()

@@ -15,14 +15,14 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
+from ..application.failures import NO_SPACE, NOT_LEADER, Busy
+from ..application.replies import OK, Error, RefusedError
+from ..application.request import NEVER, Request
 from ..core.configuration import Configuration, Server
 from ..core.core import RaftCore
 from ..core.reconfiguration import caught_up, check_removal, is_promotion_due, may_vote
 from ..core.state import CoreState, Role
-from ..failures import NO_SPACE, NOT_LEADER, Busy
-from ..modes import LIBRARY, Mode
-from ..replies import OK, Error, RefusedError
-from ..request import NEVER, Request
+from ..settings.modes import LIBRARY, Mode
 from .interfaces import Members
 from .requests import Requests
 

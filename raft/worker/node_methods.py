@@ -5,9 +5,9 @@ from __future__ import annotations
 from abc import abstractmethod
 from collections.abc import Iterable, Sequence
 
+from ..application.request import Request
 from ..core.messages import AppendEntries, Entry, RequestVote
 from ..peers.messages import PeerMessage
-from ..request import Request
 from ..status import NodeStatus
 from ..system.compiling import mypyc_attr
 from ..system.sockets import Stream

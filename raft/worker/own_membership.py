@@ -8,9 +8,9 @@ from msgspec.structs import replace
 
 from ..core.configuration import Server
 from ..core.state import CoreState
-from ..modes import Mode
 from ..peers.members import peer_addresses
 from ..settings import Member
+from ..settings.modes import Mode
 from .interfaces import Members
 from .startup import servers_of
 

@@ -10,7 +10,7 @@ import threading
 from collections.abc import Callable
 from typing import Protocol
 
-from ..application import Application
+from ..application.application import Application
 from ..core.configuration import Configuration, encode_configuration
 from ..core.core import RaftCore
 from ..peers.confirmations import Confirmations

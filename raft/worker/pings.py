@@ -8,8 +8,8 @@ from collections.abc import Container, Iterable
 from dataclasses import dataclass, field
 from math import inf
 
-from ..figures import Figures
-from ..meter import Histogram, RaftMeter
+from ..application.meter import Histogram, RaftMeter
+from ..peers.figures import Figures
 from ..status import Heard
 
 REMEMBERED_PINGS = 32  # per peer; a pong for an older ping is ignored

@@ -25,8 +25,8 @@ import logging
 from collections.abc import Callable
 from math import inf
 
+from ..application.meter import SLOW_S, RaftMeter
 from ..core.state import CoreState, Role
-from ..meter import SLOW_S, RaftMeter
 from ..peers.messages import Standing
 from ..status import normal_lag_entries
 from .link_history import LinkHistory, is_degraded

@@ -11,11 +11,11 @@ from __future__ import annotations
 import itertools
 from collections import deque
 
-from ..application import Application
+from ..application.application import Application
+from ..application.replicated import ReplicatedMachine
+from ..application.request import Request
 from ..core.core import RaftCore
 from ..core.state import Role
-from ..replicated import ReplicatedMachine
-from ..request import Request
 from .clock import Clock
 from .requests import Requests
 

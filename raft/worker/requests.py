@@ -16,8 +16,7 @@ from __future__ import annotations
 import threading
 from collections import deque
 
-from ..core.state import CoreState
-from ..failures import (
+from ..application.failures import (
     BUSY,
     DISK_STALLED,
     DISPUTED,
@@ -32,9 +31,10 @@ from ..failures import (
     STOPPING,
     UNKNOWN_COMMAND,
 )
-from ..replicated import ReplicatedMachine
-from ..replies import Error
-from ..request import NEVER, Request
+from ..application.replicated import ReplicatedMachine
+from ..application.replies import Error
+from ..application.request import NEVER, Request
+from ..core.state import CoreState
 from .interfaces import Poller
 from .versions import Versions
 

@@ -23,14 +23,14 @@ from __future__ import annotations
 
 from functools import partial
 
-from ..application import Application
+from ..application.application import Application
+from ..application.failures import BUSY, DISPUTED, NO_SPACE, NOT_LEADER, UNKNOWN_COMMAND
+from ..application.replicated import ReplicatedMachine
+from ..application.replies import Error
+from ..application.request import NEVER, Request, Target
 from ..core.core import RaftCore
 from ..core.state import Role
-from ..failures import BUSY, DISPUTED, NO_SPACE, NOT_LEADER, UNKNOWN_COMMAND
 from ..peers.messages import Forward, ForwardReply
-from ..replicated import ReplicatedMachine
-from ..replies import Error
-from ..request import NEVER, Request, Target
 from .clock import Clock
 from .forwarded import OnceRequest, may_accept, request_in
 from .forwarding import Forwarding

@@ -13,13 +13,13 @@ from dataclasses import dataclass
 from itertools import takewhile
 from typing import NamedTuple
 
-from ..application import Application
+from ..application.application import Application
+from ..application.replicated import ReplicatedMachine
 from ..core.configuration import Configuration, decode_configuration
 from ..core.core import RaftCore
 from ..core.messages import InstallSnapshot, InstallSnapshotResponse
 from ..core.snapshots import accepts_chunk
 from ..core.state import Role
-from ..replicated import ReplicatedMachine
 from ..storage.errors import DiskFullError, SnapshotFormatError, SnapshotRefusedError
 from ..storage.snapshot_format import SnapshotHeader
 from ..storage.snapshots import NewSnapshotFile

@@ -24,9 +24,9 @@ import time
 from collections.abc import Callable, Iterator
 from itertools import islice
 
-from ..replicated import ReplicatedMachine
-from ..replies import OK, Error, Reply
-from ..request import NEVER, Request
+from ..application.replicated import ReplicatedMachine
+from ..application.replies import OK, Error, Reply
+from ..application.request import NEVER, Request
 from ..storage.errors import CorruptSnapshotError, FormatVersionError, NoSnapshotError, StorageError
 from ..storage.snapshots import SnapshotInfo, SnapshotStore
 from .applier import Applier

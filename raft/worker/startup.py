@@ -6,12 +6,12 @@ import logging
 import time
 from collections.abc import Callable, Iterable
 
-from ..application import Application
+from ..application.application import Application
+from ..application.replicated import ReplicatedMachine
 from ..core.configuration import Configuration, ConfigurationFormatError, Server, decode_configuration
 from ..core.state import CoreOptions
-from ..modes import LIBRARY, Mode
-from ..replicated import ReplicatedMachine
 from ..settings import Member, RaftSettings
+from ..settings.modes import LIBRARY, Mode
 from ..storage.errors import IdentityError, SnapshotFormatError, StorageError
 from ..storage.identity import Identity
 from ..storage.snapshots import SnapshotInfo, SnapshotStore

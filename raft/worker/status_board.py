@@ -6,16 +6,16 @@ import logging
 import time
 from collections.abc import Callable
 
-from ..application import Application
+from ..application.application import Application
+from ..application.replicated import ReplicatedMachine
 from ..core.configuration import Configuration
 from ..core.core import RaftCore
 from ..core.reconfiguration import is_promotion_due
 from ..core.state import NEVER, CoreOptions, CoreState, Role
-from ..modes import how_to_replace
 from ..peers.confirmations import Confirmations
 from ..peers.members import OUTDATED_DISK
-from ..replicated import ReplicatedMachine
 from ..settings import Member, Settings
+from ..settings.modes import how_to_replace
 from ..status import NodeStatus, Timing, describe_wait, status_before_start
 from .clock import LogClock
 from .digests import DigestComparison

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
+from ..application.replies import OK, Error
+from ..application.request import Request
 from ..core.core import RaftCore
 from ..core.state import Role
-from ..replies import OK, Error
-from ..request import Request
 
 _NOT_TAKEN_OVER = Error("ERR the other node did not take over in time; the leader has not changed")
 

@@ -13,8 +13,8 @@ first entry. Every write then follows that entry, and reads wait until it is app
 
 from __future__ import annotations
 
+from ..application.replicated import ReplicatedMachine
 from ..core.state import CoreState
-from ..replicated import ReplicatedMachine
 from .interfaces import Network
 
 

@@ -12,12 +12,12 @@ import logging
 from collections import deque
 from typing import Final
 
-from ..batch import encode_batch
+from ..application.batch import encode_batch
+from ..application.failures import NOT_LEADER
+from ..application.replies import Error, Reply
+from ..application.request import NEVER, Request
 from ..core.core import RaftCore
 from ..core.invariants import require
-from ..failures import NOT_LEADER
-from ..replies import Error, Reply
-from ..request import NEVER, Request
 from .requests import Requests
 
 log = logging.getLogger(__name__)

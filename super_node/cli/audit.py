@@ -17,7 +17,7 @@ from super_node.ledger.enrollment.fleet_replies import AuditTrailPage, ListedAud
 from super_node.ledger_client import LedgerClient
 from super_node.operations.fleet.roster import RETRY_S, NotFoundError, Roster, read_roster
 from super_node.raft.cli.options import add_config
-from super_node.raft.formatting import counted
+from super_node.raft.text.formatting import counted
 from super_node.remote.cluster import ClusterClient, ClusterError, UnavailableError, connect
 from super_node.remote.link import client_settings
 from super_node.runtime.formatting import utc_minute

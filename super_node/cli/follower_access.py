@@ -31,8 +31,8 @@ from super_node.ledger.arguments import outside_id
 from super_node.ledger_client.follower import decode_info, info_command
 from super_node.operations.settings import in_force
 from super_node.raft.cli.options import add_config
-from super_node.raft.formatting import counted
 from super_node.raft.security.pem import for_openssl, read_certificates
+from super_node.raft.text.formatting import counted
 from super_node.remote.cluster import ClusterClient, ClusterError, TryNextNode, UnavailableError
 from super_node.remote.link import REPLY_TIMEOUT_S, Link, client_address, client_settings, error_text, fields
 from super_node.runtime.asking import TRY_AGAIN

@@ -14,8 +14,8 @@ from super_node.operations import people
 from super_node.operations.fleet.roster import read_roster
 from super_node.operations.settings import in_force
 from super_node.raft.cli.options import add_config
-from super_node.raft.formatting import short_duration
 from super_node.raft.settings import ConfigError
+from super_node.raft.text.formatting import short_duration
 from super_node.remote.cluster import connect
 from super_node.remote.link import client_address, client_settings
 from super_node.runtime.asking import Asker, ClusterError

@@ -7,7 +7,7 @@ import shlex
 from pathlib import Path
 
 from super_node.raft.cli.options import config_arguments
-from super_node.raft.quantities import UNITS, parse_whole
+from super_node.raft.text.quantities import UNITS, parse_whole
 from super_node.runtime.program import PROGRAM
 from super_node.tables.encodings import parse_encoding
 

@@ -28,7 +28,6 @@ from super_node.cli.options import add_json, whole_number
 from super_node.cli.output import ended_by_sigterm, failed, print_json, tell_step
 from super_node.raft.cli.options import add_config
 from super_node.raft.core.configuration import Server
-from super_node.raft.formatting import numbered
 from super_node.raft.peers.members import OUTDATED_DISK
 from super_node.raft.settings import Member
 from super_node.raft.settings.paths import check_data_dir
@@ -37,6 +36,7 @@ from super_node.raft.storage.disk import Disk, ensure_directory
 from super_node.raft.storage.errors import DirectoryLockedError, DiskFullError, StorageError
 from super_node.raft.storage.identity import DirectoryLock
 from super_node.raft.system.sockets import try_port
+from super_node.raft.text.formatting import numbered
 from super_node.remote.cluster import ClusterClient, UnavailableError
 from super_node.remote.link import (
     REPLY_TIMEOUT_S,

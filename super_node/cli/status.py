@@ -32,8 +32,8 @@ from super_node.ledger.field_types import LAST_MS
 from super_node.ledger_client.follower import list_command
 from super_node.operations.unmeasured import parse_unmeasured
 from super_node.raft.cli.options import add_config
-from super_node.raft.formatting import capitalized, short_duration
 from super_node.raft.settings.conflicts import is_loopback
+from super_node.raft.text.formatting import capitalized, short_duration
 from super_node.remote.link import Failure, client_settings, whole_number
 from super_node.remote.reports import ClusterReport, NodeReport, ask_cluster
 from super_node.runtime.formatting import printable, utc_minute

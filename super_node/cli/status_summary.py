@@ -12,8 +12,8 @@ from super_node.ledger.notification.overview_replies import FleetHealth, Waiting
 from super_node.ledger_client.overview import OverviewCommands
 from super_node.operations.wide_outages import WideOutage, priced, wide_outages
 from super_node.pay.currency_units import display
-from super_node.raft.formatting import capitalized, counted, short_duration
 from super_node.raft.settings import Member
+from super_node.raft.text.formatting import capitalized, counted, short_duration
 from super_node.remote.cluster import ClusterClient
 from super_node.remote.link import client_address
 from super_node.remote.reports import ClusterReport

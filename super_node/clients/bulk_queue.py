@@ -14,8 +14,8 @@ from collections.abc import Callable
 from functools import partial
 
 from super_node.commands import Error
-from super_node.raft.failures import Unavailable
-from super_node.raft.request import OnDone, Request
+from super_node.raft.application.failures import Unavailable
+from super_node.raft.application.request import OnDone, Request
 
 Admission = Callable[[], Error | None]  # returns the error that rejects a request, or None to admit it
 

@@ -23,7 +23,7 @@ from super_node.clients.cluster_commands import counts_keys
 from super_node.clients.connection import Connection
 from super_node.commands import OK, WRITE, Arguments, Command, Error, Reach
 from super_node.ledger.state import Ledger
-from super_node.raft.request import Request
+from super_node.raft.application.request import Request
 from super_node.runtime.rules import OLDEST_RUNNING
 
 _TOPOLOGY_COMMANDS = (b"CLUSTER SLOTS", b"CLUSTER SHARDS")

@@ -31,8 +31,8 @@ from super_node.clients.subscriptions import Subscriptions
 from super_node.commands import PLAIN, Arguments, Command, Error, Reply, lookup, unwrapped
 from super_node.machine.machine import Machine
 from super_node.machine.script_table import UNKNOWN
-from super_node.raft.meter import SLOW_S
-from super_node.raft.request import Request
+from super_node.raft.application.meter import SLOW_S
+from super_node.raft.application.request import Request
 from super_node.raft.security.tls import TlsSocket
 from super_node.raft.system.quiet_log import QuietLog
 from super_node.raft.system.sockets import Poller, Stream, send, send_waiting

@@ -40,7 +40,7 @@ from super_node.commands import (
 )
 from super_node.machine import script_table
 from super_node.machine.arguments import SYNTAX_ERROR
-from super_node.raft.meter import SLOW_S
+from super_node.raft.application.meter import SLOW_S
 from super_node.raft.system.ports import most_clients
 from super_node.security.permissions import User
 from super_node.security.users import WRONG_PASS

@@ -58,7 +58,7 @@ from super_node.commands import (
     is_bulk,
 )
 from super_node.machine.users import CHANGED, UserTable
-from super_node.raft.request import Request
+from super_node.raft.application.request import Request
 from super_node.security.permissions import permitted
 
 # The most commands that a _Plan passes on for execution. A batch on the fast path of run_as_user() can have

@@ -13,7 +13,7 @@ from __future__ import annotations
 from super_node.commands import INTERNAL, PLAIN, READ, WRITE, Arguments, Command, Reach, lookup
 from super_node.machine.logins import FROM_PAGES
 from super_node.machine.transactions import decode_transaction
-from super_node.raft.batch import BatchFormatError
+from super_node.raft.application.batch import BatchFormatError
 from super_node.runtime.rules import NEWEST
 
 

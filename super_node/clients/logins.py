@@ -21,7 +21,7 @@ from collections.abc import Callable
 from super_node.clients.connection import PRE_AUTH_LOOKUPS, Connection
 from super_node.clients.request import ClientRequest
 from super_node.commands import CONNECTION, READ, WRITE, Arguments, Command, Error
-from super_node.raft.request import Request
+from super_node.raft.application.request import Request
 
 _LOGINS = (b"AUTH", b"HELLO")
 ABOUT_ALL_USERS = (b"ACL USERS", b"ACL LIST")

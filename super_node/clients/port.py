@@ -32,7 +32,7 @@ from super_node.clients.dispatch import Dispatcher
 from super_node.clients.handler import Handler
 from super_node.clients.resp import encode_reply
 from super_node.commands import Arguments, Error
-from super_node.raft.request import Request
+from super_node.raft.application.request import Request
 from super_node.raft.system.sockets import Buffer, receive_bytes
 
 log = logging.getLogger(__name__)

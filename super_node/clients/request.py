@@ -1,4 +1,4 @@
-"""ClientRequest: a Raft request (raft/request.py) that holds Redis commands and encodes replies in RESP.
+"""ClientRequest: a Raft request (raft/application/) that holds Redis commands and encodes replies in RESP.
 
 The replicated state machine executes most commands. A command of the kind NODE is executed by this node's
 worker, the thread that runs the Raft loop. A command of the kind LEADER is executed by the leader's worker.
@@ -24,7 +24,7 @@ from super_node.commands import (
     lookup,
     unwrapped,
 )
-from super_node.raft.request import OnDone, Request, Target, ignore_replies
+from super_node.raft.application.request import OnDone, Request, Target, ignore_replies
 
 # The limit for one request's replies. It is twice MAX_UNREAD_BYTES (clients/connection.py), the amount of
 # unread output above which a client is disconnected.

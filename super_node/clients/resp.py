@@ -1,8 +1,8 @@
 """The server side of RESP2 and RESP3: encodes replies and parses commands. This module does no I/O.
 
-raft/replies.py defines the types of replies. bytes and str are encoded as bulk strings, None as null, and
-a dict as a map. Any thread may encode a reply. `encode_reply` is on the hot path, once for each command. So
-the common cases come first, and headers and fixed replies are precomputed.
+raft/application/replies.py defines the types of replies. bytes and str are encoded as bulk strings, None as
+null, and a dict as a map. Any thread may encode a reply. `encode_reply` is on the hot path, once for each
+command. So the common cases come first, and headers and fixed replies are precomputed.
 """
 
 from __future__ import annotations

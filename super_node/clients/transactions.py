@@ -36,7 +36,7 @@ from super_node.commands import (
 )
 from super_node.machine.sessions import ONCE_WITH_USER, ONCE_WITHOUT_USER
 from super_node.machine.transactions import encode_transaction
-from super_node.raft.sessions import MAX_NAME_BYTES
+from super_node.raft.application.sessions import MAX_NAME_BYTES
 from super_node.security.permissions import Denied, User
 
 # `quick` commands run in the Raft loop's thread. MULTI does not queue a command that is marked as `at_once`.

@@ -30,7 +30,7 @@ from super_node.ledger.measurement.check_spelling import refuse_mistakes, words_
 from super_node.ledger.measurement.check_types import SECRET_PART, Check
 from super_node.ledger.settings import PAYER_IBAN, PLAN_KEYS
 from super_node.ledger.settings_commands import MAX_VALUE_BYTES
-from super_node.raft.failures import UNKNOWN_COMMAND
+from super_node.raft.application.failures import UNKNOWN_COMMAND
 from super_node.raft.settings import ConfigError
 from super_node.runtime.rules import Rules
 from super_node.runtime.zones import zone_named

@@ -12,7 +12,7 @@ from super_node.commands import NODE, OK, command
 from super_node.ledger.money.plans import read_plan
 from super_node.ledger.views.board import Board, BoardRow, Summary, rows_of
 from super_node.machine.machine import Machine
-from super_node.raft.request import Request
+from super_node.raft.application.request import Request
 
 FOLLOWERS_PER_ITERATION = 1000
 

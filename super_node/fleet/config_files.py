@@ -28,8 +28,8 @@ from super_node.ledger.settings import PERIOD, TIMEZONE, SettingsFile
 from super_node.ledger.settings_commands import version_of
 from super_node.machine.machine import Machine
 from super_node.operations.settings import differing_file
-from super_node.raft.access import Raft
 from super_node.raft.core.invariants import ProtocolViolation
+from super_node.raft.worker.access import NodeAccess
 from super_node.settings import Settings
 
 log = logging.getLogger(__name__)
@@ -40,7 +40,7 @@ COMPARE_MS = 250  # how often a node compares its file with the ledger's copy
 class ConfigFiles:
     """Keeps the ledger's copy of each member's config.yaml up to date. Only the Raft loop uses it."""
 
-    def __init__(self, settings: Settings, raft: Raft, machine: Machine) -> None:
+    def __init__(self, settings: Settings, raft: NodeAccess, machine: Machine) -> None:
         self._raft = raft
         self._machine = machine
         self._name = member_name(self._raft.node_id)
@@ -137,8 +137,8 @@ class ConfigFiles:
     def _new_secret(self) -> bytes:
         """Return the secret by which this cluster recognizes a restored copy of itself (ledger/lineage.py).
 
-        Raft.rng alone would not be safe: some of its other outputs are public, and could let somebody predict
-        this one. So the data directory's random id is hashed in too."""
+        NodeAccess.rng alone would not be safe: some of its other outputs are public, and could let somebody
+        predict this one. So the data directory's random id is hashed in too."""
         random = self._raft.rng.randbytes(32) + self._own_file.identity.encode()
         return hashlib.sha256(random).hexdigest().encode()
 

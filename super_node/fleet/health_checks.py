@@ -25,9 +25,9 @@ from super_node.ledger.measurement.check_types import Check
 from super_node.ledger.measurement.findings import FINDING, FindingCode, Findings, pack, without_details
 from super_node.ledger.measurement.intervals import OpenInterval
 from super_node.machine.machine import Machine
-from super_node.raft.access import Raft
+from super_node.raft.application.request import NEVER
 from super_node.raft.core.invariants import ProtocolViolation
-from super_node.raft.request import NEVER
+from super_node.raft.worker.access import NodeAccess
 from super_node.raft.worker.clock import TOLERANCE_MS
 from super_node.runtime.rules import Rules
 
@@ -61,7 +61,7 @@ class HealthChecks:
     `tester` runs the probes, and without it nothing is probed. Only the thread of the Raft loop uses this
     class."""
 
-    def __init__(self, raft: Raft, machine: Machine, tester: Tester | None) -> None:
+    def __init__(self, raft: NodeAccess, machine: Machine, tester: Tester | None) -> None:
         self._raft = raft
         self._machine = machine
         self._tester = tester

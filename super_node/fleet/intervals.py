@@ -40,8 +40,8 @@ from super_node.ledger.money.period_commands import due_closing
 from super_node.ledger.points.policy import Policy
 from super_node.ledger.turns.interval_commands import FOUND, next_system_command
 from super_node.machine.machine import Machine
-from super_node.raft.access import Raft
 from super_node.raft.core.configuration import Server
+from super_node.raft.worker.access import NodeAccess
 from super_node.settings import Settings
 
 log = logging.getLogger(__name__)
@@ -65,7 +65,7 @@ class IntervalKeeper:
     def __init__(
         self,
         settings: Settings,
-        raft: Raft,
+        raft: NodeAccess,
         machine: Machine,
         health_checks: HealthChecks,
         config_files: ConfigFiles,

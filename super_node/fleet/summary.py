@@ -20,7 +20,7 @@ from super_node.ledger.enrollment.followers import ACTIVE, MEMBER, Follower
 from super_node.ledger.state import Ledger
 from super_node.ledger.views.pages import closed_intervals
 from super_node.machine.machine import Machine
-from super_node.raft.request import Request
+from super_node.raft.application.request import Request
 from super_node.status.ledger_overview import LedgerOverview
 
 MIN_SCANNED = 1000  # the smallest number of followers that one iteration scans

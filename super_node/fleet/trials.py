@@ -29,9 +29,9 @@ from super_node.ledger.measurement.findings import FINDING, FindingCode, pack, s
 from super_node.ledger.measurement.why import Why
 from super_node.machine.machine import Machine
 from super_node.operations.fleet.trial import ERROR, UNREACHABLE
-from super_node.raft.access import Raft
+from super_node.raft.application.request import NEVER, Request
 from super_node.raft.core.invariants import ProtocolViolation
-from super_node.raft.request import NEVER, Request
+from super_node.raft.worker.access import NodeAccess
 
 # A trial's time limit, which allows for the probe's usual timeout and the start of the probing process. It is
 # extended for a check that permits a slow response, for example with the option WITHIN.
@@ -74,7 +74,7 @@ class Trials:
     A probe's timeout depends on the length of a scoring interval. `interval_ms` is that length according to
     config.yaml, and is used until a leader has stored the length in the replicated state."""
 
-    def __init__(self, raft: Raft, machine: Machine, tester: Tester | None, interval_ms: int) -> None:
+    def __init__(self, raft: NodeAccess, machine: Machine, tester: Tester | None, interval_ms: int) -> None:
         self._machine = machine
         self._raft = raft
         self._tester = tester

@@ -92,7 +92,7 @@ from super_node.machine.sessions import fingerprint, session_and_number, session
 from super_node.machine.strings import MAX_VALUE_BYTES, KeyValue
 from super_node.machine.transactions import decode_transaction
 from super_node.machine.users import CHANGED, UserTable
-from super_node.raft.replicated import ReplicatedMachine
+from super_node.raft.application.replicated import ReplicatedMachine
 from super_node.raft.version import OtherReleaseError
 from super_node.runtime.rules import NEWEST, OLDEST_RUNNING, Rules
 from super_node.security.rights import mark_of

@@ -20,8 +20,8 @@ content's length (u32, little endian), a section number (u8), and the content in
     7  end       always the last frame
 
 A *session* stores the replies to a client's numbered commands, so that a retry is not executed twice
-(raft/sessions.py). An expired session leaves a *tombstone*, an 8-byte hash of its name. Section 5 has two
-kinds of rows:
+(raft/application/sessions.py). An expired session leaves a *tombstone*, an 8-byte hash of its name. Section 5
+has two kinds of rows:
 
     [name, time of last use in ms, [[command's number, stored reply], ...]]    one session
     [hour since the epoch, concatenated tombstones]                            the sessions that expired then
@@ -54,7 +54,13 @@ from super_node.ledger.replicated import rebuild_derived
 from super_node.ledger.state import InvariantError, Ledger
 from super_node.machine.machine import Machine
 from super_node.machine.prerelease_marks import NAME
-from super_node.raft.sessions import FINGERPRINT_BYTES, REPLY_COST, SESSION_COST, Session, SessionTable
+from super_node.raft.application.sessions import (
+    FINGERPRINT_BYTES,
+    REPLY_COST,
+    SESSION_COST,
+    Session,
+    SessionTable,
+)
 from super_node.raft.storage.errors import SnapshotFormatError
 
 _HEAD = 1

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 
 from super_node.machine.snapshot import MAGIC
-from super_node.raft.batch import decode_batch
+from super_node.raft.application.batch import decode_batch
 from super_node.raft.version import VERSION, OtherReleaseError
 from super_node.runtime.program import PROGRAM
 

@@ -1,4 +1,4 @@
-"""The sessions of `ONCE session seq COMMAND …`, which are stored in the table of raft/sessions.py.
+"""The sessions of `ONCE session seq COMMAND …`, in the table of raft/application/sessions.py.
 
 ONCE makes a command safe to retry. The client chooses a session name, and numbers its commands. ONCE executes
 the command if that session has not used the number yet. Otherwise it returns the first reply again, even if
@@ -6,7 +6,7 @@ that reply was an error.
 
 A session stores the replies for its KEPT_REPLIES (64) highest numbers. So a client that may still retry
 number n must not send a number above n + 63. A reply larger than MAX_STORED_REPLY_BYTES is returned only
-once, and a retry gets an error. raft/sessions.py defines both limits.
+once, and a retry gets an error. raft/application/sessions.py defines both limits.
 
 A node with a users file (which defines its ACL users) writes `ONCE user:session …` to the Raft log. A node
 without that file writes `Once session …`. Every release executes both spellings as the same command. The
@@ -23,7 +23,12 @@ from __future__ import annotations
 import msgspec
 
 from super_node.commands import CONTAINERS, Error, RefusedError, integer
-from super_node.raft.sessions import MAX_NAME_BYTES, SessionTable, batch_fingerprint, is_node_session
+from super_node.raft.application.sessions import (
+    MAX_NAME_BYTES,
+    SessionTable,
+    batch_fingerprint,
+    is_node_session,
+)
 
 ONCE_WITH_USER = b"ONCE"
 ONCE_WITHOUT_USER = b"Once"

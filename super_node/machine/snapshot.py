@@ -43,7 +43,7 @@ from super_node.ledger.replicated import rebuild_derived
 from super_node.ledger.state import InvariantError, Ledger
 from super_node.machine.strings import KeyValue
 from super_node.machine.users import UserTable
-from super_node.raft.sessions import Session, SessionTable
+from super_node.raft.application.sessions import Session, SessionTable
 from super_node.raft.storage.errors import SnapshotFormatError
 from super_node.raft.version import OtherReleaseError
 from super_node.runtime.rules import FIRST

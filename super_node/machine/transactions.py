@@ -6,7 +6,7 @@ from collections.abc import Iterable
 
 import msgspec
 
-from super_node.raft.batch import BatchFormatError, require_names
+from super_node.raft.application.batch import BatchFormatError, require_names
 
 
 class MultiTransaction(msgspec.Struct, frozen=True, array_like=True, gc=False, forbid_unknown_fields=True):

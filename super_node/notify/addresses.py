@@ -20,7 +20,7 @@ from typing import NamedTuple
 
 from super_node.ledger.enrollment.account_syntax import MAIL
 from super_node.notify.delivery import AddressError, service_for
-from super_node.raft.formatting import numbered
+from super_node.raft.text.formatting import numbered
 from super_node.tables.reader import WHOLE_LEDGER, Table, TableError, read_table
 
 OPERATOR, MAIL_SERVER = "(operator)", "(mail server)"

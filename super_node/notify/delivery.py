@@ -24,7 +24,7 @@ from apprise.plugins.email import NotifyEmail
 
 from super_node.ledger.enrollment.account_syntax import MAIL
 from super_node.notify import mail, webhook
-from super_node.raft.formatting import counted
+from super_node.raft.text.formatting import counted
 from super_node.runtime.threads import DaemonThreads
 
 ANSWER_S = 60.0  # for the response to an HTTP request

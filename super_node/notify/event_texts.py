@@ -63,7 +63,7 @@ from super_node.notify.markup import as_text
 from super_node.notify.network import NetworkFacts
 from super_node.operations.pushes import CA_FILE
 from super_node.operations.unmeasured import UnmeasuredServices, explain_unmeasured
-from super_node.raft.formatting import capitalized, counted, short_duration
+from super_node.raft.text.formatting import capitalized, counted, short_duration
 from super_node.runtime.titles import period_title
 
 _UNEXPECTED = "If you did not expect this, contact the operator before the period is paid."

@@ -33,7 +33,7 @@ from super_node.notify.marks import Marks
 from super_node.notify.markup import as_text
 from super_node.notify.network import NetworkFacts
 from super_node.notify.sent_alerts import AlertNews
-from super_node.raft.formatting import counted
+from super_node.raft.text.formatting import counted
 from super_node.runtime.asking import NoPermissionError
 
 LISTED = 200  # events in one message

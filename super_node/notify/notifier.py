@@ -61,7 +61,7 @@ from super_node.notify.pay_warnings import PayWarnings
 from super_node.notify.sent_alerts import SentAlerts
 from super_node.notify.work import WorkMail
 from super_node.operations.sender import CANNOT_SEND, MAIL_FIX
-from super_node.raft.formatting import counted, numbered
+from super_node.raft.text.formatting import counted, numbered
 from super_node.runtime.asking import ClusterError, NoPermissionError
 from super_node.runtime.program import PROGRAM
 from super_node.settings import NotifySettings

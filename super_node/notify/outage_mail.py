@@ -19,7 +19,7 @@ from super_node.notify.markup import as_text
 from super_node.notify.network import NetworkFacts
 from super_node.notify.shared_outages import LONGEST_WAIT_MS
 from super_node.operations.wide_outages import EXCUSE_LINK, WideOutage, excuse_path, priced, wide_outages
-from super_node.raft.formatting import counted
+from super_node.raft.text.formatting import counted
 from super_node.runtime.asking import ClusterError, NoPermissionError
 from super_node.runtime.wording import PageWords, on_page
 

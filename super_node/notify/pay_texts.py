@@ -19,7 +19,7 @@ from super_node.notify.letters import Letter, PageLink, owner_link, paragraph, s
 from super_node.notify.markup import as_text
 from super_node.notify.network import NetworkFacts
 from super_node.pay.currency_units import display
-from super_node.raft.formatting import counted
+from super_node.raft.text.formatting import counted
 from super_node.runtime.titles import payout_title, period_title
 
 IF_NOT_REQUESTED = "If you did not ask for this change, contact the operator now, before the next payout."

@@ -19,7 +19,7 @@ from super_node.notify.delivery import (
     sender_address,
     try_recipient,
 )
-from super_node.raft.formatting import listed
+from super_node.raft.text.formatting import listed
 
 OUTSIDER = "relay-test@example.com"  # nobody has this address (RFC 2606), so no access list names it
 MOST_DOMAINS = 3  # that one test tries

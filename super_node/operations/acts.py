@@ -19,7 +19,7 @@ from super_node.operations.corrections import unpaid_periods
 from super_node.operations.payouts.statement_facts import read_audit
 from super_node.operations.service_changes import can_be_corrected, change_in_words
 from super_node.operations.service_history import histories_of, term_change
-from super_node.raft.formatting import capitalized, counted, listed
+from super_node.raft.text.formatting import capitalized, counted, listed
 from super_node.runtime.asking import Asker
 from super_node.runtime.wording import abridged, owner_label, service_label
 

@@ -16,8 +16,8 @@ import msgspec
 from super_node.ledger.field_types import LAST_MS
 from super_node.ledger.measurement.unmeasured import EXCUSED_IN_ROW, OVERLOADED
 from super_node.operations.unmeasured import explain_unmeasured, parse_unmeasured
-from super_node.raft.formatting import capitalized, short_duration
 from super_node.raft.settings import Member
+from super_node.raft.text.formatting import capitalized, short_duration
 from super_node.runtime.formatting import utc_minute
 from super_node.runtime.node_names import Sites, node_label, node_labels
 from super_node.runtime.program import PROGRAM

@@ -13,7 +13,7 @@ from super_node.ledger.money.journal import as_decimal, decimals_of, exact, roun
 from super_node.ledger.money.payments import UNOWNED
 from super_node.ledger.money.plans import Plan
 from super_node.pay.currency_units import signed_money
-from super_node.raft.formatting import counted
+from super_node.raft.text.formatting import counted
 from super_node.runtime.wording import owner_label, period_label
 
 MAX_EFFECTS = 200  # owners on a page: those who lose most, and those who gain most

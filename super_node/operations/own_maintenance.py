@@ -10,7 +10,7 @@ from super_node.ledger.measurement.uptime_replies import MaintenanceSpan
 from super_node.ledger.times import YEAR_S
 from super_node.ledger.views.follower_replies import FollowerDetails
 from super_node.ledger_client import LedgerClient
-from super_node.raft.formatting import short_duration
+from super_node.raft.text.formatting import short_duration
 from super_node.runtime.asking import TRY_AGAIN, Asker, ClusterError, NoPermissionError
 
 _MINUTE_MS = 60_000

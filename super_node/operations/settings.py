@@ -43,8 +43,8 @@ from super_node.pay.plan import in_words
 from super_node.pay.plan_keys import AMOUNT_KEYS, changed_plan, plan_values
 from super_node.pay.sepa import compact
 from super_node.pay.transfers import PayerError
-from super_node.raft.formatting import counted
 from super_node.raft.settings import ConfigError
+from super_node.raft.text.formatting import counted
 from super_node.runtime.asking import Asker, NoPermissionError
 from super_node.runtime.wording import period_label, worded
 from super_node.settings import Settings

@@ -7,7 +7,7 @@ import re
 import msgspec
 
 from super_node.ledger.measurement import unmeasured
-from super_node.raft.formatting import counted
+from super_node.raft.text.formatting import counted
 
 NEW_CA_FIX = (
     "Give each owner a new access file from `follower-access NAME --new-secret`. If the service pushes, give "

@@ -22,7 +22,7 @@ from msgspec.structs import replace
 from super_node.ledger.field_types import LAST_MS
 from super_node.ledger.notification.overview_replies import DownService, FleetHealth
 from super_node.pay.currency_units import display, to_money
-from super_node.raft.formatting import listed
+from super_node.raft.text.formatting import listed
 from super_node.runtime.asking import Asker, NoPermissionError
 from super_node.runtime.threads import free_in_steps
 from super_node.runtime.titles import period_title

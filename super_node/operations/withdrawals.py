@@ -31,7 +31,7 @@ from super_node.operations.fleet.roster import NotFoundError, Roster
 from super_node.operations.payouts.statement_facts import read_audit
 from super_node.operations.service_history import histories_of, term_change
 from super_node.operations.undo_changes import UndoPlan
-from super_node.raft.formatting import short_duration
+from super_node.raft.text.formatting import short_duration
 from super_node.runtime.asking import Asker, BatchAsker, ClusterError, NoPermissionError
 from super_node.runtime.progress import Progress, quiet
 from super_node.runtime.threads import free_in_steps

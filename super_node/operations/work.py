@@ -21,7 +21,7 @@ from super_node.ledger.notification.work_replies import (
 )
 from super_node.operations.payouts.payment_files import can_express
 from super_node.pay.currency_units import display
-from super_node.raft.formatting import counted, listed
+from super_node.raft.text.formatting import counted, listed
 from super_node.runtime.titles import payout_phrase, period_title
 
 INTERRUPTED_AFTER_MS = 600_000  # until then, the payout is probably still being made

@@ -20,7 +20,7 @@ from super_node.pay.allowance import is_funded
 from super_node.pay.compute import FACTOR_DECIMALS, PayoutResult, back_pay_by_budget, base_of, is_flagged
 from super_node.pay.currency_units import as_percent, display, to_money, to_units, trimmed
 from super_node.pay.plan import Plan, thresholds
-from super_node.raft.formatting import counted, short_duration
+from super_node.raft.text.formatting import counted, short_duration
 
 _DIGITS = 10  # of a figure that is not money: enough to recompute an amount to the cent
 

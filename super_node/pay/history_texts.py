@@ -9,7 +9,7 @@ from super_node.ledger.money.journal import UNDO_OF, JournalEntry, exact
 from super_node.ledger.money.journal_kinds import BookAccount, JournalEntryKind
 from super_node.ledger.money.pay_history import Charge, Credit, Fate, Outcome, PayHistory, Posted
 from super_node.pay.currency_units import display
-from super_node.raft.formatting import capitalized
+from super_node.raft.text.formatting import capitalized
 from super_node.runtime.titles import payout_title
 
 type DayFormat = Callable[[int], str]

@@ -13,8 +13,8 @@ from typing import Any, NamedTuple
 import msgspec
 
 from super_node.operations.diagnosis import ClusterFacts, NodeFacts, diagnose
-from super_node.raft.formatting import numbered
 from super_node.raft.settings import Member
+from super_node.raft.text.formatting import numbered
 from super_node.remote.link import (
     NO_REPLY,
     OPEN,

@@ -13,10 +13,10 @@ import msgspec
 
 from super_node.ledger.outbox import Outbox
 from super_node.machine.machine import Machine, UnknownCommandError
-from super_node.raft.batch import BatchFormatError
+from super_node.raft.application.batch import BatchFormatError
+from super_node.raft.application.replicated import OutOfOrderError
 from super_node.raft.core.configuration import encode_configuration
 from super_node.raft.core.messages import EntryKind
-from super_node.raft.replicated import OutOfOrderError
 from super_node.raft.storage.disk import ReadOnlyDisk
 from super_node.raft.storage.errors import StorageError
 from super_node.raft.storage.log_store import LogStore

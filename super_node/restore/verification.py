@@ -17,7 +17,7 @@ import msgspec
 from super_node.machine import prerelease, prerelease_marks
 from super_node.machine.machine import Machine
 from super_node.raft.core.configuration import ConfigurationFormatError, decode_configuration
-from super_node.raft.modes import is_library_cluster, title_of
+from super_node.raft.settings.modes import is_library_cluster, title_of
 from super_node.raft.storage import hard_state, identity, segments, snapshot_format
 from super_node.raft.storage.disk import Disk, ReadOnlyDisk
 from super_node.raft.storage.errors import (

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import msgspec
 
-from super_node.raft import figures
+from super_node.raft.peers import figures
 
 
 class Problem(msgspec.Struct, frozen=True, kw_only=True):

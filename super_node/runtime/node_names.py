@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 
-from super_node.raft.formatting import listed, numbered
+from super_node.raft.text.formatting import listed, numbered
 
 Sites = Mapping[int, str]  # the site names by node id
 

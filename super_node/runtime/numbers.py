@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 
-from super_node.raft.quantities import GROUPED, PLAIN, TWO_READINGS, parse_number
+from super_node.raft.text.quantities import GROUPED, PLAIN, TWO_READINGS, parse_number
 
 # An amount's maximum digits before and after the decimal point. Their sum is within parse_number's limit.
 _MOST_DIGITS, _MOST_DECIMALS = 22, 36

@@ -1,7 +1,7 @@
 """The product's hooks in the Raft loop: the keys and the ledger, Redis clients, pub/sub and scoring.
 
-The *worker* is the thread that runs the loop. raft/application.py describes when the worker calls each hook.
-server/assembly.py has the product's ports and its other threads.
+The *worker* is the thread that runs the loop. raft/application/application.py describes when the worker calls
+each hook. server/assembly.py has the product's ports and its other threads.
 
 A *follower* here is a scored service, not a Raft follower. The *ledger* is the part of the replicated state
 that has the followers, their points and their pay. Followers are scored in *intervals*, which the leader
@@ -32,10 +32,10 @@ from super_node.machine.machine import Machine
 from super_node.machine.prerelease_marks import refuse_state
 from super_node.operations.settings import NodeSettings
 from super_node.raft import status as raft_status
-from super_node.raft.access import Raft
-from super_node.raft.application import Application
+from super_node.raft.application.application import Application
+from super_node.raft.application.request import NEVER, Request
 from super_node.raft.peers.messages import ApplicationMessage, Pong
-from super_node.raft.request import NEVER, Request
+from super_node.raft.worker.access import NodeAccess
 from super_node.security.users import Users
 from super_node.server import raft_commands  # noqa: F401  # defines the RAFT commands
 from super_node.server.key_reads import KeyReads
@@ -70,7 +70,7 @@ class ServerApplication(Application):
     Only the worker may call a method, unless the method's docstring allows other threads. The constructor
     raises ValueError if the users file is invalid."""
 
-    def __init__(self, raft: Raft) -> None:
+    def __init__(self, raft: NodeAccess) -> None:
         if not isinstance(raft.settings, Settings):
             raise TypeError("without a machine, settings must be the result of super_node.load_settings()")
         raft.settings.cluster.require_all_ports()
@@ -79,6 +79,7 @@ class ServerApplication(Application):
         self.raft = raft
         self.settings = raft.settings  # as in config.yaml: see current_settings()
         self.mode = PRODUCT
+        self.owns_process = True
         self.is_managed = self.settings.cluster.managed
         self.message_types = MESSAGE_TYPES
         self.stall_tolerance_ms = STALL_TOLERANCE_FRACTION * self.settings.rewards.interval_ms
@@ -335,7 +336,7 @@ class ServerApplication(Application):
         )
 
     def published_status(self) -> NodeStatus:
-        """Return the status as the worker last published it: see Raft.published. Any thread may call this."""
+        """Return the status as the worker last published it: see NodeAccess.published. Any thread."""
         return self.extend_status(self.raft.published)
 
     # --- queries from the client port and the product's threads ---------------------------------------

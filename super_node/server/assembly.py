@@ -23,7 +23,7 @@ web.url is the public address of the web pages. A *successor* is a restored copy
 The *ledger* is the replicated state of the scored services, and an *owner* is a person who is paid for some.
 
 These threads exchange only immutable values with the worker, which is the thread that runs the Raft loop. The
-values are requests (Raft.submit), rows for MongoDB (ProjectorFeed), published messages (Mailbox), and
+values are requests (NodeAccess.submit), rows for MongoDB (ProjectorFeed), published messages (Mailbox), and
 probes and their results (Tester). raft/node.py lists the Raft library's own threads.
 """
 
@@ -45,13 +45,13 @@ from super_node.fleet.cluster_keys import config_problems
 from super_node.ledger import paged_list
 from super_node.ledger.events import BanEvent
 from super_node.operations.sender import mail_problems
-from super_node.raft.access import Raft
+from super_node.raft.application.services import PeerPort, Services
 from super_node.raft.peers.reachability import why_unreachable
 from super_node.raft.security.certificates import Certificates
-from super_node.raft.services import PeerPort, Services
 from super_node.raft.storage.disk import Disk
 from super_node.raft.system.sockets import Stream
-from super_node.raft.threads import NodeThreads
+from super_node.raft.system.threads import NodeThreads
+from super_node.raft.worker.access import NodeAccess
 from super_node.runtime.page_file import PageFile
 from super_node.server.advice import why_address_is_lost
 from super_node.server.application import ServerApplication
@@ -89,10 +89,10 @@ MAX_COLLECTED_ROWS = 250_000
 class Assembly(Services):
     """The product's implementation of the Raft library's Services interface.
 
-    raft/services.py describes when the node calls each method. The constructor opens no port and starts no
-    thread."""
+    raft/application/services.py describes when the node calls each method. The constructor opens no port and
+    starts no thread."""
 
-    def __init__(self, raft: Raft) -> None:
+    def __init__(self, raft: NodeAccess) -> None:
         self.application = ServerApplication(raft)
         self.application.services = self
         settings = self.application.settings

@@ -25,11 +25,11 @@ from super_node.commands import Error
 from super_node.ledger.enrollment.audit_actions import AuditAction
 from super_node.ledger.state import Ledger
 from super_node.machine.machine import Machine
-from super_node.raft.access import Raft
-from super_node.raft.failures import BUSY
+from super_node.raft.application.failures import BUSY
 from super_node.raft.storage.disk import Disk, ensure_directory
 from super_node.raft.storage.errors import DiskFullError, StorageError
 from super_node.raft.storage.snapshots import SYNC_BYTES, NewSnapshotFile, RawReader, SnapshotFile
+from super_node.raft.worker.access import NodeAccess
 from super_node.runtime.formatting import utc_minute
 from super_node.server import retention
 from super_node.server.later_backups import LaterBackups
@@ -63,7 +63,7 @@ class AutomaticBackups:
 
     def __init__(
         self,
-        raft: Raft,
+        raft: NodeAccess,
         machine: Machine,
         settings: Callable[[], Settings],
         status: Callable[[], NodeStatus],

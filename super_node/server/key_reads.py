@@ -17,8 +17,8 @@ from super_node.clients.request import ClientRequest, ExpiryBy
 from super_node.clients.resp import encode_reply
 from super_node.machine.machine import Machine
 from super_node.machine.transactions import encode_transaction
-from super_node.raft.access import Raft
-from super_node.raft.failures import NO_SPACE
+from super_node.raft.application.failures import NO_SPACE
+from super_node.raft.worker.access import NodeAccess
 
 # ~EXEC is the internal form of MULTI/EXEC.
 _EMPTY_TRANSACTION = [b"~EXEC", encode_transaction([], [])]
@@ -28,7 +28,7 @@ _NO_SPACE = encode_reply(NO_SPACE, 2)
 class KeyReads:
     """Executes the clients' reads. Only the worker, the thread that runs the Raft loop, may use it."""
 
-    def __init__(self, machine: Machine, raft: Raft) -> None:
+    def __init__(self, machine: Machine, raft: NodeAccess) -> None:
         self.waiting: list[ClientRequest] = []  # the reads that have found an expired key, until flush()
         self._machine = machine
         self._raft = raft

@@ -15,9 +15,9 @@ import msgspec
 
 from super_node.ledger.lineage import IN_BACKUPS, LATER_BACKUP, Successor
 from super_node.machine.machine import Machine
-from super_node.raft.access import Raft
 from super_node.raft.storage.disk import Disk, replace_file
 from super_node.raft.storage.errors import DiskFullError, StorageError
+from super_node.raft.worker.access import NodeAccess
 from super_node.runtime.mounts import missing_mount
 from super_node.server import retention
 from super_node.server.retention import DatedBackup, Origin
@@ -40,7 +40,7 @@ class _Memory(msgspec.Struct, frozen=True):
 class LaterBackups:
     """Compares the backups with the log, on the backup thread. Any thread may read the public attributes."""
 
-    def __init__(self, raft: Raft, machine: Machine, settings: Settings, directory: Path) -> None:
+    def __init__(self, raft: NodeAccess, machine: Machine, settings: Settings, directory: Path) -> None:
         self._raft = raft
         self._machine = machine
         self._directory = directory

@@ -9,8 +9,8 @@ import time
 from super_node.clients.server import ClientServer
 from super_node.ledger.events import BanEvent
 from super_node.operations.diagnosis import disk_full, expiring_certificates, states_differ
-from super_node.raft.access import Raft
-from super_node.raft.meter import SAMPLE_INTERVAL_S
+from super_node.raft.application.meter import SAMPLE_INTERVAL_S
+from super_node.raft.worker.access import NodeAccess
 from super_node.server.advice import why_no_election
 from super_node.server.application import ServerApplication
 from super_node.server.backups import AutomaticBackups
@@ -38,7 +38,7 @@ class Monitor:
 
     def __init__(
         self,
-        raft: Raft,
+        raft: NodeAccess,
         application: ServerApplication,
         clients: ClientServer,
         certificate_watch: CertificateWatch,

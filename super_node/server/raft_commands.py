@@ -12,10 +12,10 @@ from functools import partial
 import msgspec
 
 from super_node.commands import COMMANDS, LEADER, NODE, Arguments, Reach, RefusedError, command, wrong_use
-from super_node.raft.access import Raft
+from super_node.raft.application.request import Request
 from super_node.raft.core.configuration import Server
-from super_node.raft.request import Request
 from super_node.raft.settings import Member
+from super_node.raft.worker.access import NodeAccess
 from super_node.server.snapshot_streams import SnapshotStreams
 
 # Declares a command for administrators. Reach.NOTHING means that it needs no permission for any key.
@@ -25,11 +25,11 @@ _admin = partial(command, reach=Reach.NOTHING, admin=True, group="cluster")
 @_admin(
     "RAFT TRANSFER [id]",
     LEADER,
-    on=Raft,
+    on=NodeAccess,
     arity=(2, 3),
     help="Transfers the leadership, optionally to the given member",
 )
-def transfer(raft: Raft, request: Request, now: float) -> None:
+def transfer(raft: NodeAccess, request: Request, now: float) -> None:
     """Begin a transfer of the leadership. The default target is the most up-to-date voter."""
     arguments = request.commands[0]
     target = None
@@ -73,11 +73,11 @@ def backup(streams: SnapshotStreams, request: Request, now: float) -> None:
 @_admin(
     "RAFT ADD id host raft_port client_port http_port [AUTO]",
     LEADER,
-    on=Raft,
+    on=NodeAccess,
     arity=(7, 8),
     help="Adds a node to the cluster as a learner; AUTO promotes it once it has caught up",
 )
-def add(raft: Raft, request: Request, now: float) -> None:
+def add(raft: NodeAccess, request: Request, now: float) -> None:
     """Add a node as a learner, which copies the log but does not vote."""
     arguments = request.commands[0]
     has_option = len(arguments) == 8
@@ -89,22 +89,22 @@ def add(raft: Raft, request: Request, now: float) -> None:
     raft.add_member(_parse_server(arguments), request, now, promote=has_option)
 
 
-@_admin("RAFT PROMOTE id", LEADER, on=Raft, arity=3, help="Promotes a learner to a voter")
-def promote(raft: Raft, request: Request, now: float) -> None:
+@_admin("RAFT PROMOTE id", LEADER, on=NodeAccess, arity=3, help="Promotes a learner to a voter")
+def promote(raft: NodeAccess, request: Request, now: float) -> None:
     arguments = request.commands[0]
     node_id = arguments[2]
     raft.promote_member(_parse_number(node_id, "id"), request, now)
 
 
-@_admin("RAFT REMOVE id", LEADER, on=Raft, arity=3, help="Removes a node from the cluster")
-def remove(raft: Raft, request: Request, now: float) -> None:
+@_admin("RAFT REMOVE id", LEADER, on=NodeAccess, arity=3, help="Removes a node from the cluster")
+def remove(raft: NodeAccess, request: Request, now: float) -> None:
     arguments = request.commands[0]
     node_id = arguments[2]
     raft.remove_member(_parse_number(node_id, "id"), request, now)
 
 
-@_admin("RAFT SNAPSHOT", NODE, on=Raft, arity=2, help="Takes a snapshot on this node now")
-def snapshot(raft: Raft, request: Request, _now: float) -> None:
+@_admin("RAFT SNAPSHOT", NODE, on=NodeAccess, arity=2, help="Takes a snapshot on this node now")
+def snapshot(raft: NodeAccess, request: Request, _now: float) -> None:
     raft.take_snapshot(request)
 
 

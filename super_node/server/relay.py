@@ -20,11 +20,11 @@ from collections import deque
 from dataclasses import dataclass
 
 from super_node.clients.mailbox import Mailbox, Parcel, publish_error, weight
-from super_node.raft.access import Raft
+from super_node.raft.application.request import NEVER
 from super_node.raft.core.invariants import ProtocolViolation
 from super_node.raft.peers.messages import ApplicationMessage
-from super_node.raft.request import NEVER
 from super_node.raft.system.quiet_log import QuietLog
+from super_node.raft.worker.access import NodeAccess
 
 WINDOW = 256 * 1024  # the weight of the unconfirmed messages at which sending to a member pauses
 PARCEL = 32 * 1024  # a batch (a *parcel*) takes messages until its weight reaches or exceeds this limit
@@ -69,7 +69,7 @@ class Relay:
     The stream to each member starts at `first_position`. It must be far from the positions that this node
     used before a restart. Otherwise a late confirmation of an old message could pass for a new one."""
 
-    def __init__(self, raft: Raft, mailbox: Mailbox, first_position: int) -> None:
+    def __init__(self, raft: NodeAccess, mailbox: Mailbox, first_position: int) -> None:
         self._raft = raft
         self._mailbox = mailbox
         self._first_position = first_position

@@ -14,8 +14,8 @@ from functools import cache
 
 from msgspec.structs import asdict, fields, replace
 
-from super_node.raft.quantities import parse_number
 from super_node.raft.settings import ConfigError
+from super_node.raft.text.quantities import parse_number
 from super_node.runtime.numbers import has_two_readings, parse_decimal
 from super_node.runtime.wording import worded
 from super_node.settings.keys import Amount, PayoutSettings

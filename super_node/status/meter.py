@@ -12,7 +12,7 @@ from dataclasses import dataclass
 
 from msgspec.structs import replace
 
-from super_node.raft.meter import (
+from super_node.raft.application.meter import (
     CLOCK,
     FULL_DISK,
     KEPT_ALERTS,

@@ -6,7 +6,7 @@ import re
 from collections.abc import Callable
 from fractions import Fraction
 
-from super_node.raft.quantities import parse_number
+from super_node.raft.text.quantities import parse_number
 from super_node.runtime.numbers import decimal_mark
 from super_node.tables.reader import Row, Table
 

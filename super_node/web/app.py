@@ -21,8 +21,8 @@ from werkzeug.exceptions import HTTPException, MethodNotAllowed
 from super_node.commands import RefusedError
 from super_node.operations import effects
 from super_node.pay.currency_units import display
-from super_node.raft.failures import BUSY
-from super_node.raft.formatting import capitalized, counted, short_duration
+from super_node.raft.application.failures import BUSY
+from super_node.raft.text.formatting import capitalized, counted, short_duration
 from super_node.runtime.asking import ClusterError
 from super_node.runtime.bidi import isolated_html
 from super_node.runtime.formatting import figure

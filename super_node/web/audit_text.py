@@ -20,7 +20,7 @@ from super_node.operations.fleet.owner_columns import owner_column
 from super_node.operations.people import STAFF_RULES, owner_rules
 from super_node.pay.currency_units import display
 from super_node.pay.plan import in_words
-from super_node.raft.formatting import short_duration
+from super_node.raft.text.formatting import short_duration
 from super_node.runtime.wording import moment_label, owner_label, payout_label, period_label, service_label
 from super_node.security.rights import rights_of
 

@@ -11,7 +11,7 @@ from typing import NamedTuple
 from super_node.ledger.enrollment.followers import KEPT_OUTCOMES
 from super_node.ledger.field_types import DAY_MS
 from super_node.ledger.views.follower_replies import DayUptime, ResponseTiming
-from super_node.raft.formatting import counted
+from super_node.raft.text.formatting import counted
 
 _WIDTH, _HEIGHT = 1000, 100
 _MIN_WIDTH = 6  # a narrower column can vanish on a phone

@@ -7,7 +7,7 @@ from typing import NamedTuple
 
 import msgspec
 
-from super_node.raft.formatting import counted, short_duration
+from super_node.raft.text.formatting import counted, short_duration
 from super_node.status import History
 
 _FAR_BEHIND = 1000  # log entries

@@ -20,7 +20,7 @@ from super_node.ledger.field_types import DAY_MS, day_of
 from super_node.ledger.measurement.daily import DailyTotals
 from super_node.ledger.measurement.uptime import percent
 from super_node.ledger.views.board import BoardRow
-from super_node.raft.formatting import counted, short_duration
+from super_node.raft.text.formatting import counted, short_duration
 
 LONG_MS = 3_600_000
 KINDS = {"up": "No downtime", "partly": "Down under 1 h", "down": "Down 1 h or more", "none": "Not measured"}

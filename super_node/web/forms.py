@@ -19,8 +19,8 @@ from super_node.commands import RefusedError
 from super_node.ledger import arguments
 from super_node.ledger.enrollment.fleet_replies import ListedFollower
 from super_node.operations.effects import Preview
-from super_node.raft.formatting import capitalized
 from super_node.raft.settings import ConfigError
+from super_node.raft.text.formatting import capitalized
 from super_node.runtime.asking import TRY_AGAIN, ClusterError
 from super_node.web.pages import HTML, MAX_UPLOAD_BYTES
 

@@ -30,7 +30,7 @@ from super_node.ledger.field_types import DAY_MS
 from super_node.ledger.measurement import observations
 from super_node.ledger.measurement.daily import DAYS
 from super_node.ledger.measurement.uptime import percent
-from super_node.raft.failures import BUSY
+from super_node.raft.application.failures import BUSY
 from super_node.runtime.node_names import Sites
 from super_node.runtime.program import PROGRAM
 from super_node.runtime.threads import DaemonThreads

@@ -21,8 +21,8 @@ from super_node.commands import RefusedError
 from super_node.ledger.measurement.pushes import Pushes
 from super_node.ledger_client import LedgerClient
 from super_node.operations.people import site_needs_ca
-from super_node.raft.formatting import short_duration
 from super_node.raft.security.pem import for_openssl
+from super_node.raft.text.formatting import short_duration
 from super_node.runtime.formatting import utc_minute
 from super_node.settings import Settings
 from super_node.status import ENDS_SOON_DAYS, NodeStatus, why_not_ready

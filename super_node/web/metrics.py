@@ -18,7 +18,7 @@ from prometheus_client.registry import Collector
 from super_node.ledger.measurement.uptime import HEALTH_NAMES
 from super_node.ledger.state import Ledger
 from super_node.ledger.views.board import Board, Summary
-from super_node.raft.meter import Histogram
+from super_node.raft.application.meter import Histogram
 from super_node.raft.status import is_recovering
 from super_node.security.users import Users
 from super_node.status import NodeStatus

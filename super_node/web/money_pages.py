@@ -24,8 +24,8 @@ from super_node.operations.payouts.payment_files import PaymentFileError
 from super_node.operations.payouts.period_payout import PeriodPayout
 from super_node.operations.payouts.review import read_payout, require_in_force
 from super_node.pay.compute import PlanError
-from super_node.raft.formatting import capitalized
 from super_node.raft.settings import ConfigError
+from super_node.raft.text.formatting import capitalized
 from super_node.runtime.asking import ClusterError
 from super_node.runtime.titles import period_title
 from super_node.runtime.wording import owner_label

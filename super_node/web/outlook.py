@@ -18,7 +18,7 @@ from super_node.pay.allowance import Allowance, allowance_of
 from super_node.pay.compute import base_of, payee_of
 from super_node.pay.currency_units import display, to_money, to_units
 from super_node.pay.explanation import Calculation, Explained
-from super_node.raft.formatting import short_duration
+from super_node.raft.text.formatting import short_duration
 from super_node.runtime.titles import period_title
 
 

@@ -14,8 +14,8 @@ from typing import Any
 import msgspec
 
 from super_node.commands import RefusedError
-from super_node.raft.formatting import counted
 from super_node.raft.settings import Member
+from super_node.raft.text.formatting import counted
 from super_node.status import Figures, History, NodeStatus, why_no_quorum, why_not_ready
 from super_node.status.ledger_overview import LedgerOverview
 from super_node.status.meter import Meter

@@ -13,7 +13,7 @@ from super_node.ledger.money.payments import BackPay
 from super_node.ledger.points.payout_replies import PayoutDescription
 from super_node.pay.currency_units import display
 from super_node.pay.history_texts import entry_title
-from super_node.raft.formatting import capitalized
+from super_node.raft.text.formatting import capitalized
 from super_node.runtime.titles import period_title
 from super_node.web.earnings import has_statements
 from super_node.web.payment_labels import story

@@ -13,8 +13,8 @@ from super_node.clients.request import ClientRequest
 from super_node.commands import INTERNAL, READ, Arguments, Error, RefusedError, lookup, unwrapped
 from super_node.ledger_client import LedgerClient
 from super_node.machine.logins import FROM_PAGES
-from super_node.raft.failures import BUSY
-from super_node.raft.request import Request
+from super_node.raft.application.failures import BUSY
+from super_node.raft.application.request import Request
 from super_node.web.lanes import aside
 
 PATIENCE_S = 8.0  # longer than a read takes between continents, with retransmissions

@@ -20,7 +20,7 @@ from super_node.ledger.measurement.interruptions import joined
 from super_node.ledger.measurement.uptime_replies import OutageSpan, ServiceHealth
 from super_node.ledger.views.board import RETIRED
 from super_node.ledger.views.follower_replies import ExplainedTurn, FollowerDetails, ResponseTiming
-from super_node.raft.formatting import short_duration
+from super_node.raft.text.formatting import short_duration
 from super_node.runtime.formatting import figure
 
 LONG_REASON = 60  # characters; a longer reason, which names a check's URL, does not fit a headline

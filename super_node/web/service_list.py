@@ -12,7 +12,7 @@ from markupsafe import Markup
 from super_node.commands import RefusedError
 from super_node.ledger.measurement.uptime_replies import ServiceHealth
 from super_node.ledger.views.board import RETIRED
-from super_node.raft.formatting import counted
+from super_node.raft.text.formatting import counted
 from super_node.web.charts import check_strip
 from super_node.web.fleet_view import FleetQuery, Selection
 from super_node.web.overview import is_measuring

@@ -14,7 +14,7 @@ from super_node.database.report import Records
 from super_node.ledger.lineage import Lineage
 from super_node.ledger.views.board import Board
 from super_node.pay.plan import thresholds
-from super_node.raft.request import Request
+from super_node.raft.application.request import Request
 from super_node.security.users import Users
 from super_node.settings import Settings
 from super_node.status import NodeStatus

@@ -14,8 +14,8 @@ from super_node.clients.mailbox import Mailbox
 from super_node.clients.server import ClientServer
 from super_node.commands import LEADER, NODE, Arguments, Command, Error, lookup
 from super_node.machine.machine import Machine
-from super_node.raft.failures import BUSY
-from super_node.raft.request import Request
+from super_node.raft.application.failures import BUSY
+from super_node.raft.application.request import Request
 from super_node.raft.security.certificates import Certificates
 from super_node.raft.settings import Member
 from super_node.raft.system.sockets import Poller, Stream

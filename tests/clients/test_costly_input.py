@@ -13,7 +13,7 @@ from super_node.clients import costs, subscriptions
 from super_node.clients.bulk_queue import BulkQueue
 from super_node.clients.request import ClientRequest
 from super_node.commands import COMMANDS, MOST_EFFORT, OK, Error
-from super_node.raft.failures import INDETERMINATE, NO_LEADER
+from super_node.raft.application.failures import INDETERMINATE, NO_LEADER
 from super_node.security.users import Users
 from tests.clients.clients_support import Backend, Harness, Wire, resp
 from tests.support.policy import members_json, policy_json

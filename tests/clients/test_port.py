@@ -13,8 +13,8 @@ from super_node.clients.connection import Connection, ServerState
 from super_node.clients.handler import Handler
 from super_node.clients.port import ClientPort
 from super_node.commands import Error
-from super_node.raft.failures import BUSY
-from super_node.raft.request import Request
+from super_node.raft.application.failures import BUSY
+from super_node.raft.application.request import Request
 from super_node.raft.system.sockets import Poller
 from super_node.security.users import Users
 from super_node.settings import LimitSettings, Settings

@@ -6,7 +6,7 @@ import pytest
 
 from super_node.clients.request import MAX_REPLIES_BYTES, ClientRequest
 from super_node.commands import OK, Error
-from super_node.raft.request import Request
+from super_node.raft.application.request import Request
 
 
 def make(done: list[list[bytes]], count: int = 3) -> Request:

@@ -16,7 +16,7 @@ from super_node.clients.dispatch import MAX_PLANNED
 from super_node.clients.handler import Handler
 from super_node.clients.port import MAX_BATCH_COMMANDS
 from super_node.clients.server import ClientServer
-from super_node.raft.failures import BUSY
+from super_node.raft.application.failures import BUSY
 from super_node.raft.system.sockets import ListenError, Poller
 from super_node.settings import Settings
 from tests.clients.clients_support import DEADLINE_S, Backend, Harness, Wire, resp

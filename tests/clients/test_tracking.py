@@ -6,7 +6,7 @@ import pytest
 
 from super_node.clients import tracking
 from super_node.clients.connection import Connection
-from super_node.raft.request import NEVER
+from super_node.raft.application.request import NEVER
 from tests.clients.clients_support import Harness, Wire
 from tests.support.waiting import eventually
 

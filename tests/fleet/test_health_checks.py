@@ -13,7 +13,7 @@ from super_node.fleet.health_checks import MAX_FINDINGS, PING_TIMEOUT
 from super_node.fleet.messages import Configured, FindingsReport
 from super_node.ledger.measurement.findings import FindingCode, pack
 from super_node.ledger.settings import SettingsFile
-from super_node.raft.batch import encode_batch
+from super_node.raft.application.batch import encode_batch
 from super_node.raft.core.configuration import Configuration
 from super_node.raft.core.messages import Entry, EntryKind
 from super_node.raft.peers.messages import Ping, Pong

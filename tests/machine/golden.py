@@ -23,7 +23,7 @@ from super_node.database.documents import row_document
 from super_node.ledger.projection import next_batch, rewrite_batch
 from super_node.machine.machine import Machine
 from super_node.machine.transactions import encode_transaction
-from super_node.raft.batch import encode_commands
+from super_node.raft.application.batch import encode_commands
 from tests.support.documents import interval_document, reward_document
 
 RECORD = Path(__file__).with_name("golden.txt")

@@ -8,8 +8,8 @@ from super_node.commands import COMMANDS, Error, Kind
 from super_node.machine.machine import Machine, UnknownCommandError
 from super_node.machine.strings import MAX_VALUE_BYTES
 from super_node.machine.transactions import encode_transaction
-from super_node.raft.batch import encode_commands
-from super_node.raft.replicated import OutOfOrderError
+from super_node.raft.application.batch import encode_commands
+from super_node.raft.application.replicated import OutOfOrderError
 from tests.machine.machine_support import Driver
 from tests.support.clock import START_MS
 from tests.support.policy import members_json, policy_json

@@ -16,7 +16,7 @@ from super_node.machine.machine import Machine
 from super_node.machine.prerelease import load
 from super_node.machine.prerelease_marks import is_prerelease_entry, is_prerelease_state
 from super_node.machine.snapshot import MAGIC
-from super_node.raft.batch import encode_batch
+from super_node.raft.application.batch import encode_batch
 from super_node.raft.storage.errors import SnapshotFormatError
 from tests.released.kept import CLUSTER, state_of_74e8c6b
 

@@ -15,8 +15,8 @@ from super_node.machine import snapshot
 from super_node.machine.machine import Machine
 from super_node.machine.sessions import fingerprint
 from super_node.machine.transactions import encode_transaction
-from super_node.raft.batch import BatchFormatError, decode_batch, encode_batch, encode_commands
-from super_node.raft.sessions import (
+from super_node.raft.application.batch import BatchFormatError, decode_batch, encode_batch, encode_commands
+from super_node.raft.application.sessions import (
     IDLE_MS,
     KEPT_REPLIES,
     MAX_FORWARDED_BYTES,

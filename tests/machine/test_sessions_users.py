@@ -7,7 +7,7 @@ import pytest
 from super_node.clients.transactions import check_and_name_session
 from super_node.commands import COMMANDS, Error, Reply
 from super_node.machine.machine import Machine
-from super_node.raft.sessions import IDLE_MS
+from super_node.raft.application.sessions import IDLE_MS
 from super_node.runtime.rules import NEWEST
 from super_node.security.permissions import User
 from tests.machine.machine_support import Driver

@@ -4,9 +4,15 @@ from __future__ import annotations
 
 import pytest
 
-from super_node.raft import failures
-from super_node.raft.failures import Busy, Indeterminate, SessionRefused, Unavailable, decode_error
-from super_node.raft.replies import Error
+from super_node.raft.application import failures
+from super_node.raft.application.failures import (
+    Busy,
+    Indeterminate,
+    SessionRefused,
+    Unavailable,
+    decode_error,
+)
+from super_node.raft.application.replies import Error
 
 
 @pytest.mark.parametrize(

@@ -13,8 +13,8 @@ from typing import Any
 import pytest
 
 from super_node.raft import RaftNode
-from super_node.raft.access import Raft
 from super_node.raft.core.messages import AppendEntries, RequestVote
+from super_node.raft.worker.access import NodeAccess
 from tests.raft.adapter.conftest import nodes as nodes
 from tests.raft.adapter.support import PATIENT_S, Nodes, Notes, read, write
 from tests.raft.tiny import TinyApplication, TinyRequest
@@ -59,7 +59,7 @@ def test_a_node_requires_either_a_machine_or_an_application(nodes: Nodes) -> Non
 def test_a_node_runs_the_application_that_a_function_returns(nodes: Nodes) -> None:
     applications = []
 
-    def new_application(raft: Raft) -> TinyApplication:
+    def new_application(raft: NodeAccess) -> TinyApplication:
         applications.append(TinyApplication(raft))
         return applications[-1]
 

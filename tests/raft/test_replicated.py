@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from super_node.raft.batch import encode_commands
-from super_node.raft.replicated import DIGEST, ONCE, OutOfOrderError
-from super_node.raft.replies import OK, Error, Reply
+from super_node.raft.application.batch import encode_commands
+from super_node.raft.application.replicated import DIGEST, ONCE, OutOfOrderError
+from super_node.raft.application.replies import OK, Error, Reply
 from tests.raft.tiny import TinyMachine
 from tests.support.clock import START_MS
 

@@ -14,16 +14,16 @@ from collections.abc import Callable, Iterable, Iterator
 
 import msgspec
 
-from super_node.raft.access import Raft
-from super_node.raft.application import Application
+from super_node.raft.application.application import Application
+from super_node.raft.application.replicated import ReplicatedMachine
+from super_node.raft.application.replies import OK, Error, RefusedError, Reply, Simple
+from super_node.raft.application.request import OnDone, Request, Target, ignore_replies
+from super_node.raft.application.sessions import SavedSessions
 from super_node.raft.core.configuration import Server
-from super_node.raft.modes import Mode
-from super_node.raft.replicated import ReplicatedMachine
-from super_node.raft.replies import OK, Error, RefusedError, Reply, Simple
-from super_node.raft.request import OnDone, Request, Target, ignore_replies
-from super_node.raft.sessions import SavedSessions
+from super_node.raft.settings.modes import Mode
 from super_node.raft.storage.errors import SnapshotFormatError
 from super_node.raft.version import FIRST_RULES
+from super_node.raft.worker.access import NodeAccess
 
 READS = {b"GET", b"KEYS"}
 NEEDED_RULES = dict.fromkeys((b"GET", b"KEYS", b"SET", b"DEL", b"INCR", b"APPEND"), FIRST_RULES) | {b"NEW": 2}
@@ -183,7 +183,7 @@ def encode(reply: Reply, protocol: int = 2) -> bytes:
 class TinyApplication(Application):
     """Implements only what the Raft requires. A test may subclass it, or replace a method, to see a call."""
 
-    def __init__(self, raft: Raft) -> None:
+    def __init__(self, raft: NodeAccess) -> None:
         super().__init__()
         self.raft = raft
         self.mode = TINY

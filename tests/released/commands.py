@@ -17,7 +17,7 @@ import yaml
 import super_node.server.assembly  # noqa: F401  # registers all commands
 from super_node.commands import COMMANDS, INTERNAL, READ, WRITE
 from super_node.machine.script_table import KNOWN
-from super_node.raft.replicated import DIGEST, ONCE
+from super_node.raft.application.replicated import DIGEST, ONCE
 from super_node.raft.version import FIRST_RULES
 from super_node.runtime.rules import NEWEST, OLDEST_RUNNING
 

@@ -53,11 +53,11 @@ from super_node.machine import snapshot
 from super_node.machine.transactions import MultiTransaction
 from super_node.operations import joining
 from super_node.operations.sender import Sender
-from super_node.raft.adapter import frozen
-from super_node.raft.adapter.client_messages import ClientMessage, ServerMessage
+from super_node.raft.application.batch import CommandBatch
 from super_node.raft.backup import file as backup_file
-from super_node.raft.batch import CommandBatch
+from super_node.raft.calls.client_messages import ClientMessage, ServerMessage
 from super_node.raft.core.configuration import Configuration
+from super_node.raft.machine import frozen
 from super_node.raft.peers import frames, handshake
 from super_node.raft.peers.messages import RaftMessage
 from super_node.raft.storage import confirmed, hard_state, identity, record, snapshot_format

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from super_node.raft.adapter.replies import decode_failure, encode_exception
+from super_node.raft.values.replies import decode_failure, encode_exception
 from tests.released.own_machine.recording import COMMANDS, HERE, new_node
 
 ARCHIVES = sorted(HERE.glob("*.tar.gz"))

@@ -8,7 +8,7 @@ from unittest.mock import Mock
 
 import pytest
 
-from super_node.raft.failures import UNKNOWN_COMMAND
+from super_node.raft.application.failures import UNKNOWN_COMMAND
 from super_node.remote.link import Failure, Link, LinkLost, error_text
 from super_node.runtime.asking import is_unknown_command
 from super_node.runtime.threads import DaemonThreads

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from super_node.raft.formatting import short_duration
+from super_node.raft.text.formatting import short_duration
 from super_node.runtime.formatting import exact_duration
 
 

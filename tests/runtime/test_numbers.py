@@ -8,7 +8,7 @@ from fractions import Fraction
 import pytest
 
 from super_node.cli.main import build_parser
-from super_node.raft.quantities import parse_number, parse_whole
+from super_node.raft.text.quantities import parse_number, parse_whole
 
 
 @pytest.mark.parametrize(

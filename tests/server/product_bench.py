@@ -12,7 +12,7 @@ from super_node.clients.request import ClientRequest
 from super_node.fleet.intervals import policy
 from super_node.machine.machine import activate_rules
 from super_node.raft import settings as raft_settings
-from super_node.raft.request import OnDone, Request
+from super_node.raft.application.request import OnDone, Request
 from super_node.runtime.rules import NEWEST
 from super_node.settings import ClusterSettings, LimitSettings, RewardSettings, Settings
 from tests.raft.worker.runtime_support import Bench

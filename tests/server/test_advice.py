@@ -5,9 +5,9 @@ from __future__ import annotations
 import pytest
 
 from super_node.raft.core.configuration import Configuration
-from super_node.raft.modes import how_to_replace
 from super_node.raft.peers.handshake import PROTOCOL_VERSION, HandshakeError, Hello
 from super_node.raft.peers.members import check_cluster_id, non_member_error
+from super_node.raft.settings.modes import how_to_replace
 from super_node.raft.worker.startup import describe_difference
 from super_node.runtime.rules import NEWEST
 from super_node.server.mode import PRODUCT

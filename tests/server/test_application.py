@@ -6,7 +6,7 @@ import pytest
 
 from super_node.ledger.measurement.intervals import PIECE
 from super_node.machine.machine import Machine
-from super_node.raft.batch import encode_batch
+from super_node.raft.application.batch import encode_batch
 from super_node.raft.core.messages import (
     AppendEntriesResponse,
     Entry,

@@ -7,9 +7,9 @@ from collections.abc import Callable
 import pytest
 
 from super_node.machine.machine import Machine
-from super_node.raft.batch import decode_batch, encode_batch
+from super_node.raft.application.batch import decode_batch, encode_batch
+from super_node.raft.application.failures import PAUSED
 from super_node.raft.core.messages import AppendEntries, Entry, EntryKind
-from super_node.raft.failures import PAUSED
 from super_node.raft.peers.messages import Forward
 from super_node.runtime.rules import NEWEST, OLDEST_RUNNING, Rules
 from super_node.server.problems import ProblemList

@@ -9,12 +9,12 @@ import pytest
 
 from super_node.clients.request import ClientRequest
 from super_node.commands import COMMANDS, LEADER, NODE
+from super_node.raft.application.failures import NO_SPACE
 from super_node.raft.core.messages import (
     AppendEntriesResponse,
     ReadIndexRequest,
     ReadIndexResponse,
 )
-from super_node.raft.failures import NO_SPACE
 from super_node.raft.peers.messages import Forward, ForwardReply
 from tests.raft.worker.conftest import every_node_ends  # noqa: F401
 from tests.raft.worker.runtime_support import TIMEOUT_MAX, Waiter, is_error, passed_on

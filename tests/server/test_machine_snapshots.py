@@ -11,9 +11,9 @@ import pytest
 
 from super_node.ledger.invariants import check_ledger
 from super_node.machine.machine import SMALL_BYTES, SMALL_WEIGHT, Machine
+from super_node.raft.application.replicated import ReplicatedMachine
 from super_node.raft.core.invariants import InvariantError
 from super_node.raft.peers.messages import DigestReport
-from super_node.raft.replicated import ReplicatedMachine
 from super_node.raft.storage.errors import SnapshotFormatError
 from super_node.raft.version import OtherReleaseError
 from super_node.raft.worker.digests import Digester

@@ -6,7 +6,7 @@ import logging
 
 import pytest
 
-from super_node.raft.meter import FULL_DISK, KEPT_ALERTS, QUIET_S, SAMPLE_INTERVAL_S, Histogram
+from super_node.raft.application.meter import FULL_DISK, KEPT_ALERTS, QUIET_S, SAMPLE_INTERVAL_S, Histogram
 from super_node.status import Figures, History
 from super_node.status.meter import BAN, KEPT_COMMANDS, Meter, percentile_ms
 
@@ -73,7 +73,9 @@ def test_the_history_has_a_sample_each_step_and_keeps_an_hour() -> None:
 
 
 def told(caplog: pytest.LogCaptureFixture) -> list[str]:
-    return [record.getMessage() for record in caplog.records if record.name == "super_node.raft.meter"]
+    return [
+        record.getMessage() for record in caplog.records if record.name == "super_node.raft.application.meter"
+    ]
 
 
 def test_a_trouble_is_told_in_the_same_words_everywhere(caplog: pytest.LogCaptureFixture) -> None:

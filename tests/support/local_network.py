@@ -43,7 +43,7 @@ from super_node.notify.marks import Marks
 from super_node.notify.notifier import Notifier
 from super_node.operations.notifications import ALERT_AFTER_S, NotifierSetup
 from super_node.operations.settings import NodeSettings
-from super_node.raft.request import Request
+from super_node.raft.application.request import Request
 from super_node.raft.system.sockets import Poller
 from super_node.remote.cluster import ClusterClient
 from super_node.remote.link import client_address

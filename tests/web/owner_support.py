@@ -10,7 +10,7 @@ from typing import Any, NamedTuple
 
 from super_node.commands import Error
 from super_node.ledger.views.board import Board, Summary, rows_of
-from super_node.raft.request import Request
+from super_node.raft.application.request import Request
 from super_node.security.users import Users
 from super_node.settings import load_settings
 from tests.cli.payouts.test_period_payout import Office

@@ -11,7 +11,7 @@ import redis
 
 from super_node.clients.asker import UserAsker
 from super_node.commands import Error, RefusedError
-from super_node.raft.failures import BUSY
+from super_node.raft.application.failures import BUSY
 from super_node.runtime.asking import ClusterError, NoPermissionError
 from super_node.runtime.rules import NEWEST
 from super_node.security.users import Users

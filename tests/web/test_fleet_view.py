@@ -9,7 +9,7 @@ import pytest
 from msgspec.structs import replace
 
 from super_node.commands import RefusedError
-from super_node.raft.failures import BUSY
+from super_node.raft.application.failures import BUSY
 from super_node.raft.status import Heard
 from super_node.security.users import Users
 from super_node.status import Figures

@@ -19,7 +19,7 @@ from queue import Queue
 import pytest
 
 from super_node.commands import Error, Reply
-from super_node.raft.request import Request
+from super_node.raft.application.request import Request
 from super_node.raft.security.certificates import client_name
 from super_node.security.users import Users
 from super_node.web import app

@@ -6,7 +6,7 @@ import http.client
 from collections.abc import Callable
 
 from super_node.commands import Arguments, Reply
-from super_node.raft.request import Request
+from super_node.raft.application.request import Request
 from super_node.raft.settings import Member
 from super_node.runtime.rules import NEWEST
 from super_node.status import NodeStatus

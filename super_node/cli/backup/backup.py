@@ -24,11 +24,11 @@ from super_node.cli.options import PROGRESS_FILE, Between, add_json
 from super_node.cli.output import console, ended_by_sigterm, failed, print_json, progress_bar
 from super_node.ledger.lineage import REFUSAL
 from super_node.raft.cli.options import add_config
-from super_node.raft.formatting import counted
 from super_node.raft.storage.disk import Disk, ReadOnlyDisk, ensure_directory
 from super_node.raft.storage.errors import CorruptFileError, DiskFullError, StorageError
 from super_node.raft.storage.snapshot_format import SnapshotHeader
 from super_node.raft.storage.snapshots import PIECE_BYTES, NewSnapshotFile, SnapshotFile
+from super_node.raft.text.formatting import counted
 from super_node.remote.cluster import ClusterClient, TryNextNode, UnavailableError, connect
 from super_node.remote.link import (
     OPEN,

@@ -9,7 +9,7 @@ from pathlib import Path
 from super_node.cli.options import command_line
 from super_node.ledger.money import doubts
 from super_node.pay.currency_units import display
-from super_node.raft.formatting import capitalized, counted, short_duration
+from super_node.raft.text.formatting import capitalized, counted, short_duration
 from super_node.restore.left_out import Deduction
 from super_node.restore.restored import Restored
 from super_node.restore.roll_forward import DatabaseUse, RecoveredChanges, RecoveredPayout

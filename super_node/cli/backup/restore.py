@@ -12,9 +12,9 @@ from super_node.cli.deployment import give_to_node, service_of, start_line
 from super_node.cli.options import add_encoding, add_json
 from super_node.cli.output import ended_by_sigterm, failed, print_json, progress_bar
 from super_node.raft.cli.options import add_config
-from super_node.raft.formatting import listed
 from super_node.raft.settings.conflicts import is_loopback
 from super_node.raft.settings.paths import check_data_dir
+from super_node.raft.text.formatting import listed
 from super_node.restore.errors import RestoreError
 from super_node.restore.new_cluster import restore
 from super_node.restore.restored import Restored

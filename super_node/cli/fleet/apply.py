@@ -25,8 +25,8 @@ from super_node.operations.fleet.roster import RETRY_S
 from super_node.operations.fleet.sheet import FleetSheet, SheetError, parse_factor, read_sheet
 from super_node.operations.fleet.sheet_review import summary
 from super_node.operations.payouts.periods import find_period
-from super_node.raft.formatting import counted
 from super_node.raft.settings import ConfigError
+from super_node.raft.text.formatting import counted
 from super_node.remote.cluster import ClusterError, connect
 from super_node.remote.link import client_settings
 from super_node.runtime.asking import BatchAsker

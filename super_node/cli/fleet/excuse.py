@@ -14,8 +14,8 @@ from super_node.ledger.measurement.uptime import MAX_OUTAGES
 from super_node.operations.corrections import preview_excuse
 from super_node.operations.fleet.maintenance import excuse_downtime, lasting_outages
 from super_node.operations.fleet.roster import RETRY_S, Roster, read_roster
-from super_node.raft.formatting import counted, short_duration
 from super_node.raft.settings import ConfigError
+from super_node.raft.text.formatting import counted, short_duration
 from super_node.remote.cluster import connect
 from super_node.remote.link import client_settings
 from super_node.runtime.asking import ClusterError

@@ -10,7 +10,7 @@ from super_node.cli.output import failed, progress_bar
 from super_node.cli.streams import make_stdout_private
 from super_node.operations.fleet.export import SUFFIXES, export, export_file
 from super_node.operations.fleet.roster import RETRY_S, read_roster
-from super_node.raft.formatting import counted
+from super_node.raft.text.formatting import counted
 from super_node.remote.cluster import connect
 from super_node.remote.link import client_settings
 from super_node.runtime.private_files import write_private

@@ -12,7 +12,7 @@ from super_node.ledger.enrollment.fleet_replies import ListedFollower
 from super_node.ledger.enrollment.followers import FollowerState
 from super_node.ledger.measurement.uptime_replies import ServiceHealth
 from super_node.operations.fleet.roster import RETRY_S, Roster, read_roster
-from super_node.raft.formatting import counted
+from super_node.raft.text.formatting import counted
 from super_node.remote.cluster import connect
 from super_node.remote.link import client_settings
 from super_node.runtime.formatting import utc_minute

@@ -13,8 +13,8 @@ from super_node.ledger.measurement.uptime_replies import ListedWindow
 from super_node.ledger_client import LedgerClient
 from super_node.operations.fleet.maintenance import announce_window
 from super_node.operations.fleet.roster import RETRY_S
-from super_node.raft.formatting import counted, short_duration
 from super_node.raft.settings import ConfigError
+from super_node.raft.text.formatting import counted, short_duration
 from super_node.remote.cluster import ClusterClient, connect
 from super_node.remote.link import client_settings
 from super_node.runtime.formatting import utc_minute

@@ -37,8 +37,8 @@ from super_node.pay.bank_replies import MAX_BYTES, TOO_LARGE
 from super_node.pay.bank_reports import BankReplyError
 from super_node.pay.currency_units import display
 from super_node.raft.cli.options import add_config
-from super_node.raft.formatting import capitalized, counted
 from super_node.raft.settings.files import read_limited
+from super_node.raft.text.formatting import capitalized, counted
 from super_node.remote.cluster import ClusterError, connect
 from super_node.remote.link import client_settings
 from super_node.runtime.asking import Asker

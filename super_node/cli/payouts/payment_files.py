@@ -22,7 +22,7 @@ from super_node.operations.payouts.payment_files import (
     PaymentFiles,
 )
 from super_node.pay.currency_units import display
-from super_node.raft.formatting import counted
+from super_node.raft.text.formatting import counted
 from super_node.runtime.private_files import check_writable, write_private
 
 

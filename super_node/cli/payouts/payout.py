@@ -50,7 +50,7 @@ from super_node.operations.payouts.statements import StatementError
 from super_node.operations.settings import read_if_possible
 from super_node.pay.compute import PlanError
 from super_node.raft.cli.options import add_config
-from super_node.raft.formatting import counted
+from super_node.raft.text.formatting import counted
 from super_node.remote.cluster import connect
 from super_node.remote.link import client_settings
 from super_node.runtime.asking import Asker, ClusterError

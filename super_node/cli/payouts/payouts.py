@@ -33,7 +33,7 @@ from super_node.operations.settings import read_if_possible
 from super_node.pay.currency_units import display
 from super_node.pay.period_text import period_span
 from super_node.raft.cli.options import add_config
-from super_node.raft.formatting import counted
+from super_node.raft.text.formatting import counted
 from super_node.remote.cluster import ClusterError, connect
 from super_node.remote.link import client_settings
 from super_node.runtime.formatting import utc_minute

@@ -51,7 +51,7 @@ from super_node.pay.currency_units import display
 from super_node.pay.period_text import period_span
 from super_node.pay.plan import in_words, thresholds
 from super_node.pay.variables import PlanVariables
-from super_node.raft.formatting import counted
+from super_node.raft.text.formatting import counted
 from super_node.runtime.asking import Asker
 from super_node.runtime.formatting import printable
 from super_node.runtime.wording import abridged

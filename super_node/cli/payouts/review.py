@@ -9,7 +9,7 @@ from super_node.operations.payouts.changes import Review
 from super_node.operations.payouts.changes.change import Change, Row
 from super_node.operations.payouts.concern import by_code
 from super_node.pay.currency_units import display
-from super_node.raft.formatting import counted
+from super_node.raft.text.formatting import counted
 from super_node.runtime.formatting import printable
 from super_node.runtime.wording import abridged, service_label
 

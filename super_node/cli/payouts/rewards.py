@@ -27,8 +27,8 @@ from super_node.database.report import (
     total,
 )
 from super_node.raft.cli.options import add_config
-from super_node.raft.quantities import parse_whole
 from super_node.raft.settings import ConfigError
+from super_node.raft.text.quantities import parse_whole
 from super_node.remote.link import client_settings
 from super_node.remote.reports import ask_nearest
 from super_node.runtime.threads import DaemonThreads

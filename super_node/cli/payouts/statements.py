@@ -15,7 +15,7 @@ import msgspec
 from super_node.operations.payouts.statements import PayoutStatements, StatementError, file_names
 from super_node.pay.record import Record
 from super_node.pay.statement import ANONYMOUS_FILE, PREVIEW_FILE, RECORD_FILE
-from super_node.raft.formatting import counted
+from super_node.raft.text.formatting import counted
 from super_node.runtime.private_files import check_writable, write_private
 
 

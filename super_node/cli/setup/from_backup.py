@@ -18,8 +18,8 @@ from super_node.cli.setup.errors import SetupError
 from super_node.cli.setup.installation import Installation
 from super_node.ledger.measurement import unmeasured
 from super_node.operations.unmeasured import NEW_CA_FIX
-from super_node.raft.formatting import listed
 from super_node.raft.settings.environment import variable_of
+from super_node.raft.text.formatting import listed
 from super_node.restore.errors import RestoreError
 from super_node.restore.inspection import LostCluster, inspect_backup
 from super_node.restore.new_cluster import restore

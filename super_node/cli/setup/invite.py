@@ -17,8 +17,8 @@ from super_node.operations import joining
 from super_node.operations.settings import in_force
 from super_node.operations.sites import read_sites
 from super_node.raft.cli.options import add_config
-from super_node.raft.formatting import short_duration
 from super_node.raft.security.pem import first_in_der
+from super_node.raft.text.formatting import short_duration
 from super_node.remote.cluster import UnavailableError, connect
 from super_node.remote.link import client_settings
 from super_node.remote.reports import ClusterReport, ask_cluster

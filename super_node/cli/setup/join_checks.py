@@ -11,9 +11,9 @@ from super_node.cli.setup import common, machine_checks
 from super_node.cli.setup.errors import SetupError
 from super_node.cli.setup.inviter import Inviter, MemberError, UnavailableMemberError
 from super_node.operations.joining import JoinApplication, Offer, ports_of, unreachable_ports
-from super_node.raft.formatting import numbered
 from super_node.raft.settings import Member
 from super_node.raft.settings.conflicts import is_loopback
+from super_node.raft.text.formatting import numbered
 from super_node.settings import is_loopback_uri
 
 

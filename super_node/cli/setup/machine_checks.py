@@ -19,9 +19,9 @@ from super_node.database.client import DatabaseConfigError, new_client
 from super_node.database.documents import COLLECTIONS
 from super_node.database.faults import DatabaseFault, brief, fault_of
 from super_node.operations.joining import ports_of, unreachable_ports
-from super_node.raft.formatting import numbered
 from super_node.raft.settings import Member
 from super_node.raft.system.sockets import listen, try_port
+from super_node.raft.text.formatting import numbered
 from super_node.settings import DatabaseSettings, redact_uri
 
 _POLL_S = 0.05

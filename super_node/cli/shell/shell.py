@@ -21,10 +21,10 @@ from super_node.cli.output import failed
 from super_node.cli.shell.session import ShellSession
 from super_node.cli.shell.text import escape_unprintable, in_one_line, split_line, to_json, to_text
 from super_node.commands import READ, WRITE, Command, lookup
+from super_node.raft.application.failures import PAUSED
 from super_node.raft.cli.options import add_config
-from super_node.raft.failures import PAUSED
-from super_node.raft.formatting import numbered
 from super_node.raft.settings import ConfigError, Member
+from super_node.raft.text.formatting import numbered
 from super_node.remote.cluster import UnavailableError
 from super_node.remote.link import Address, LinkLost, client_address, client_settings
 from super_node.remote.nearest import nearest

@@ -25,7 +25,7 @@ from super_node.operations.fleet.sheet import FleetSheet, SheetProblem
 from super_node.operations.fleet.undialable import address_problems
 from super_node.operations.fleet.undone import with_undos
 from super_node.operations.plans import find_plan
-from super_node.raft.formatting import counted
+from super_node.raft.text.formatting import counted
 from super_node.runtime.asking import Asker, BatchAsker, ClusterError, NoPermissionError, parse_info
 from super_node.runtime.progress import Progress, begin_step, quiet
 from super_node.runtime.rules import NEWEST, Rules

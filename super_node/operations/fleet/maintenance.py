@@ -18,7 +18,7 @@ from super_node.ledger.views.board import BoardRow
 from super_node.ledger_client import LedgerClient
 from super_node.operations.fleet.roster import Roster, read_roster
 from super_node.operations.wide_outages import TOGETHER_MS
-from super_node.raft.formatting import counted, short_duration
+from super_node.raft.text.formatting import counted, short_duration
 from super_node.runtime.asking import Asker
 from super_node.runtime.progress import Progress, quiet
 from super_node.runtime.wording import abridged

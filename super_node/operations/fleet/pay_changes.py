@@ -24,7 +24,7 @@ from super_node.operations.fleet.sheet import SheetProblem
 from super_node.operations.fleet.undo_outlook import not_undoable
 from super_node.operations.outdated_files import outdated_file_warnings
 from super_node.operations.payouts.statement_facts import read_audit
-from super_node.raft.formatting import counted
+from super_node.raft.text.formatting import counted
 from super_node.runtime.asking import Asker
 from super_node.runtime.progress import Progress, quiet
 from super_node.runtime.threads import free_in_steps

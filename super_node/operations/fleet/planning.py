@@ -44,7 +44,7 @@ from super_node.operations.fleet.plan import ChangeAction, FleetChange, FleetPla
 from super_node.operations.fleet.roster import Roster
 from super_node.operations.fleet.rows import doubtful_join, join_rows
 from super_node.operations.fleet.sheet import STEP, FleetSheet, SheetEntry, SheetProblem, follower_noun
-from super_node.raft.formatting import counted
+from super_node.raft.text.formatting import counted
 from super_node.runtime.wording import worded
 
 _FOLLOWERS = MatchedKind(EditSubject.FOLLOWER, "name", "id", arguments.outside_id)

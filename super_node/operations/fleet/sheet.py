@@ -48,7 +48,7 @@ from super_node.operations.fleet.sheet_cells import (
     resembles_option,
     split_option,
 )
-from super_node.raft.quantities import parse_number, parse_whole
+from super_node.raft.text.quantities import parse_number, parse_whole
 from super_node.runtime.progress import Progress, begin_step, quiet
 from super_node.runtime.threads import free_in_steps
 from super_node.runtime.wording import worded

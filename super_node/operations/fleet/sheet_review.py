@@ -13,7 +13,7 @@ from super_node.operations.fleet.check_change import COUNT, Fields
 from super_node.operations.fleet.export import as_csv
 from super_node.operations.fleet.plan import ChangeAction, FleetChange, FleetPlan
 from super_node.operations.fleet.sheet import follower_noun
-from super_node.raft.formatting import counted
+from super_node.raft.text.formatting import counted
 from super_node.runtime.wording import moment_label
 
 _MISSING = "missing"

@@ -16,7 +16,7 @@ from super_node.operations.payouts.exports import as_recorded
 from super_node.operations.payouts.payment_files import NO_FILES, FileRequest, PaymentFileError, assemble
 from super_node.pay.currency_units import display
 from super_node.pay.transfers import PaymentOrder
-from super_node.raft.formatting import counted
+from super_node.raft.text.formatting import counted
 from super_node.runtime.asking import Asker
 from super_node.runtime.formatting import printable, utc_minute
 from super_node.settings import PayoutSettings

@@ -20,7 +20,7 @@ from super_node.operations.payouts.lookups import totals_of
 from super_node.operations.payouts.periods import period_name
 from super_node.pay.compute import PayoutResult
 from super_node.pay.currency_units import display
-from super_node.raft.formatting import counted
+from super_node.raft.text.formatting import counted
 from super_node.runtime.asking import Asker, ClusterError
 from super_node.runtime.formatting import utc_minute
 from super_node.runtime.progress import Progress, quiet

@@ -26,7 +26,7 @@ from super_node.pay.back_pay import back_pay_of, fitted_to, funded_from_unspent
 from super_node.pay.compute import BudgetError, Payee, PayoutResult, PlanError, back_pay_by_budget, compute
 from super_node.pay.currency_units import display, to_money, to_units
 from super_node.pay.plan import Plan
-from super_node.raft.formatting import counted
+from super_node.raft.text.formatting import counted
 from super_node.runtime.asking import Asker, ClusterError
 from super_node.runtime.progress import Progress, quiet
 from super_node.runtime.rules import Rules

@@ -15,7 +15,7 @@ from super_node.operations.payouts.statement_facts import Facts, as_booked
 from super_node.pay import record
 from super_node.pay.record import PeriodInfo
 from super_node.pay.statement import PREVIEW_FILE, RECORD_FILE
-from super_node.raft.formatting import counted
+from super_node.raft.text.formatting import counted
 from super_node.runtime.asking import Asker
 from super_node.runtime.progress import Progress, quiet
 from super_node.runtime.wording import moment_label, worded

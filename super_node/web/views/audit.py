@@ -18,7 +18,7 @@ from super_node.ledger.enrollment.audit_commands import ENTRIES_A_PAGE
 from super_node.ledger.enrollment.fleet_replies import ListedAuditEntry
 from super_node.ledger_client import LedgerClient
 from super_node.operations.book_tables import BookTable
-from super_node.raft.formatting import counted
+from super_node.raft.text.formatting import counted
 from super_node.runtime.wording import owner_label, service_label
 from super_node.web.audit_text import SENTENCES, AuditDescription, describe_entry, topic_of
 from super_node.web.audit_undo import undo_actions

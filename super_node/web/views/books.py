@@ -31,7 +31,7 @@ from super_node.pay.bank_archives import MAX_BYTES_IN_NODE
 from super_node.pay.bank_reports import BankReplyError
 from super_node.pay.currency_units import display
 from super_node.pay.history_texts import adjustment_title
-from super_node.raft.formatting import counted
+from super_node.raft.text.formatting import counted
 from super_node.runtime.wording import owner_label
 from super_node.web.forms import (
     CarriedFile,

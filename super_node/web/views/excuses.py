@@ -31,7 +31,7 @@ from super_node.operations.fleet.maintenance import (
 )
 from super_node.operations.fleet.roster import Roster, read_roster
 from super_node.operations.plans import find_plan
-from super_node.raft.formatting import counted, short_duration
+from super_node.raft.text.formatting import counted, short_duration
 from super_node.runtime.asking import ClusterError
 from super_node.runtime.wording import service_label
 from super_node.web.forms import SUGGESTED, Previewed, done, one_line, refusals, refuse, show

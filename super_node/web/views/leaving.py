@@ -13,7 +13,7 @@ from super_node.machine.leaving import KEPT
 from super_node.operations import leaving
 from super_node.operations.fleet.forecast import forecast
 from super_node.operations.fleet.roster import read_roster
-from super_node.raft.formatting import counted
+from super_node.raft.text.formatting import counted
 from super_node.security.rights import hash_of
 from super_node.web.forms import done, refusals, show
 from super_node.web.money_pages import READ, Reviewed

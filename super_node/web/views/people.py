@@ -14,7 +14,7 @@ from super_node.ledger.enrollment.login_replies import LoginRow, LoginState
 from super_node.ledger.enrollment.logins import INVITATION_S, LINK_S, OWNER_PREFIX, LoginRole
 from super_node.ledger_client import LedgerClient
 from super_node.operations import people
-from super_node.raft.formatting import counted
+from super_node.raft.text.formatting import counted
 from super_node.web.fleet_view import searchable
 from super_node.web.forms import Form, Paged, done, refusals, sentence, show
 from super_node.web.routes import Needs, Routes

@@ -30,8 +30,8 @@ from super_node.ledger.money.plans import Budget, Plan, PlanKey, Step, read_plan
 from super_node.operations.plans import PlanUpdate, differing_files, find_plan, set_plan
 from super_node.pay.currency_units import as_percent
 from super_node.pay.plan import in_words
-from super_node.raft.formatting import capitalized
 from super_node.raft.settings import ConfigError
+from super_node.raft.text.formatting import capitalized
 from super_node.runtime.numbers import has_two_readings
 from super_node.runtime.titles import period_title
 from super_node.runtime.wording import abridged

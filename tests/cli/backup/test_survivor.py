@@ -11,7 +11,7 @@ import pytest
 from super_node.demo.mongodb import EmbeddedServer
 from super_node.machine.machine import Machine
 from super_node.machine.prerelease_marks import NAME as PRERELEASE
-from super_node.raft.batch import encode_batch
+from super_node.raft.application.batch import encode_batch
 from super_node.raft.core.effects import HardState
 from super_node.raft.core.messages import Entry, EntryKind
 from super_node.raft.storage.node_storage import NodeStorage

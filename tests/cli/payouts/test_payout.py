@@ -20,7 +20,7 @@ import pytest
 import super_node
 from super_node.commands import Arguments, Reply
 from super_node.ledger.points import payouts
-from super_node.raft.failures import UNKNOWN_COMMAND
+from super_node.raft.application.failures import UNKNOWN_COMMAND
 from super_node.runtime.asking import fields
 from tests.support.cluster import ROOT, Cluster
 from tests.support.fake_nodes import FakeError, fake_cluster

@@ -17,7 +17,7 @@ from hypothesis import strategies as st
 
 import super_node
 from super_node.cli.shell.text import in_one_line, split_line, to_json, to_text
-from super_node.raft.failures import PAUSED
+from super_node.raft.application.failures import PAUSED
 from tests.support.fake_nodes import Encoded, FakeCluster, FakeError, FakeNode, encode, fake_cluster
 
 

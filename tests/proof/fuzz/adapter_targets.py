@@ -11,12 +11,14 @@ from uuid import UUID
 
 import msgspec
 
-from super_node.raft.adapter import frozen, plain, plain_state
-from super_node.raft.adapter.machine import APPLY, AdaptedMachine
-from super_node.raft.adapter.replies import FAILED, decode_failure
-from super_node.raft.adapter.typed import Types, UnreadableError
-from super_node.raft.batch import encode_commands
+from super_node.raft.application.batch import encode_commands
+from super_node.raft.calls.requests import APPLY
+from super_node.raft.machine import frozen
+from super_node.raft.machine.machine import AdaptedMachine
 from super_node.raft.storage.errors import NoSnapshotError, SnapshotFormatError, StorageError
+from super_node.raft.values import plain, plain_state
+from super_node.raft.values.replies import FAILED, decode_failure
+from super_node.raft.values.typed import Types, UnreadableError
 from tests.proof.fuzz.target import FuzzFailure, Target, check
 from tests.raft.adapter.support import Notes, notes_with
 from tests.raft.adapter.test_typed import BERLIN, LIMIT, Box, Color, Json, Mode, Options, Order, Point, Take

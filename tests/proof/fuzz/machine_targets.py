@@ -18,15 +18,15 @@ from super_node.ledger.projection import next_batch
 from super_node.machine import prerelease
 from super_node.machine.machine import Machine
 from super_node.machine.transactions import decode_transaction, encode_transaction
-from super_node.raft.batch import (
+from super_node.raft.application.batch import (
     BatchFormatError,
     decode_batch,
     decode_commands,
     encode_batch,
     encode_commands,
 )
-from super_node.raft.replicated import DIGEST
-from super_node.raft.sessions import pack, unpack
+from super_node.raft.application.replicated import DIGEST
+from super_node.raft.application.sessions import pack, unpack
 from super_node.raft.storage.errors import SnapshotFormatError
 from super_node.runtime.rules import OLDEST_RUNNING
 from tests.proof.fuzz import samples

@@ -31,10 +31,11 @@ from typing import Any
 import msgspec
 
 from super_node.raft import RaftNode, Settings, StateMachine, load_settings
-from super_node.raft.adapter import plain
-from super_node.raft.adapter.calls import Calls
-from super_node.raft.adapter.channel import frame_of
-from super_node.raft.adapter.client_messages import (
+from super_node.raft.application.failures import BUSY, INDETERMINATE, NO_SPACE, NOT_LEADER, UNKNOWN_COMMAND
+from super_node.raft.application.replicated import ReplicatedMachine
+from super_node.raft.calls.calls import Calls
+from super_node.raft.calls.channel import frame_of
+from super_node.raft.calls.client_messages import (
     CONFIRM,
     PIECE,
     REPORT,
@@ -49,26 +50,25 @@ from super_node.raft.adapter.client_messages import (
     decode_client_message,
     decode_server_message,
 )
-from super_node.raft.adapter.client_port import ClientPort
-from super_node.raft.adapter.codec import COMMAND, Codec
-from super_node.raft.adapter.replies import (
+from super_node.raft.calls.requests import ADD, QUERY, REMOVE, TRANSFER, WATCH, fingerprint_of
+from super_node.raft.client.dispatcher import Dispatcher
+from super_node.raft.client_service.client_port import ClientPort
+from super_node.raft.core.configuration import Configuration, Server
+from super_node.raft.core.invariants import ProtocolViolation
+from super_node.raft.peers.frames import DECODE_ERRORS, FrameDecoder
+from super_node.raft.settings import LimitSettings
+from super_node.raft.storage.node_storage import NodeStorage
+from super_node.raft.storage.snapshots import SnapshotStore
+from super_node.raft.system.sockets import Poller
+from super_node.raft.values import plain
+from super_node.raft.values.codec import COMMAND, Codec
+from super_node.raft.values.replies import (
     FAILED,
     encode_declared_error,
     encode_exception,
     encode_lost_result,
     encode_reply,
 )
-from super_node.raft.adapter.requests import ADD, QUERY, REMOVE, TRANSFER, WATCH, fingerprint_of
-from super_node.raft.client.dispatcher import Dispatcher
-from super_node.raft.core.configuration import Configuration, Server
-from super_node.raft.core.invariants import ProtocolViolation
-from super_node.raft.failures import BUSY, INDETERMINATE, NO_SPACE, NOT_LEADER, UNKNOWN_COMMAND
-from super_node.raft.peers.frames import DECODE_ERRORS, FrameDecoder
-from super_node.raft.replicated import ReplicatedMachine
-from super_node.raft.settings import LimitSettings
-from super_node.raft.storage.node_storage import NodeStorage
-from super_node.raft.storage.snapshots import SnapshotStore
-from super_node.raft.system.sockets import Poller
 from super_node.raft.worker.child import ChildResult, Outcome
 from super_node.raft.worker.housekeeping import HOUSEKEEPING_MS
 from super_node.raft.worker.startup import servers_of

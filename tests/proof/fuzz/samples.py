@@ -9,7 +9,7 @@ from super_node.fleet.messages import FindingsReport
 from super_node.ledger.measurement.findings import FindingCode, Findings, pack
 from super_node.machine.machine import Machine
 from super_node.machine.transactions import encode_transaction
-from super_node.raft.batch import encode_commands
+from super_node.raft.application.batch import encode_commands
 from super_node.raft.core.configuration import Configuration, Server, encode_configuration
 from super_node.raft.core.messages import (
     AppendEntries,

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from contextlib import suppress
 
-from super_node.raft.quantities import UNITS, parse_whole
+from super_node.raft.text.quantities import UNITS, parse_whole
 from super_node.tables.numbers import number_reader
 from super_node.tables.reader import TableError, parse_table
 from tests.proof.fuzz.target import Feed, Target, check

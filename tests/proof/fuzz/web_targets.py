@@ -14,10 +14,10 @@ from super_node.commands import OK, Arguments, Error, RefusedError, Reply
 from super_node.fleet.board import BoardScan
 from super_node.fleet.summary import summary
 from super_node.machine.machine import Machine
+from super_node.raft.application.request import Request
 from super_node.raft.core.configuration import Server, decode_configuration, encode_configuration
 from super_node.raft.peers.frames import MessageError
 from super_node.raft.peers.messages import ForwardReply
-from super_node.raft.request import Request
 from super_node.raft.settings import Member
 from super_node.security.users import Users
 from super_node.server import raft_commands

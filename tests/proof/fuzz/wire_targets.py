@@ -13,7 +13,8 @@ import msgspec
 from super_node.commands import Error
 from super_node.machine.machine import Machine
 from super_node.node import RaftNode, assembly_of
-from super_node.raft.application import Application
+from super_node.raft.application.application import Application
+from super_node.raft.application.request import Request
 from super_node.raft.core.configuration import (
     ConfigurationFormatError,
     decode_configuration,
@@ -44,7 +45,6 @@ from super_node.raft.peers.handshake import (
 )
 from super_node.raft.peers.members import Peers
 from super_node.raft.peers.messages import Forward, PeerMessage
-from super_node.raft.request import Request
 from super_node.raft.settings import Member
 from super_node.raft.system.quiet_log import QuietLog
 from super_node.raft.worker.forwarded import OnceRequest, SendReply, may_accept, request_in

@@ -217,7 +217,7 @@ MUTANTS = (
     ),
     Mutant(
         52,
-        "raft/sessions.py",
+        "raft/application/sessions.py",
         "        kept = session.answers.get(number)\n",
         "        kept = None\n",
         "a retry is carried out again",

@@ -41,7 +41,7 @@ STAGES = {
     ),
     "raft/worker/disk_watch.py": ("tests/raft/adapter/test_guest.py", "tests/proof/nodes/test_hung_disk.py"),
     "raft/worker": ("tests/raft/worker", "tests/server", "tests/fleet", "tests/cluster/test_followers.py"),
-    "raft/sessions.py": (
+    "raft/application/sessions.py": (
         "tests/raft/test_replicated.py",
         "tests/machine/test_sessions.py",
         "tests/raft/worker",
@@ -50,7 +50,7 @@ STAGES = {
     "machine": ("tests/machine", "tests/server"),
     "clients": ("tests/clients", "tests/server"),
     "raft/peers": ("tests/raft/peers",),
-    "raft/opening.py": ("tests/raft/adapter/test_one_history.py",),
+    "raft/life_cycle/opening.py": ("tests/raft/adapter/test_one_history.py",),
     "raft/settings/paths.py": ("tests/raft/adapter/test_one_history.py",),
     "raft/node.py": ("tests/raft/test_node.py", "tests/cluster/test_node.py"),
     "ledger/money": ("tests/cli/payouts/test_books.py", "tests/ledger", "tests/operations"),
@@ -58,7 +58,7 @@ STAGES = {
     "database": ("tests/database",),
 }
 SIMULATED = (
-    *("raft/core", "raft/storage", "raft/worker", "raft/node.py", "raft/sessions.py"),
+    *("raft/core", "raft/storage", "raft/worker", "raft/node.py", "raft/application/sessions.py"),
     *("fleet", "machine", "ledger"),
 )
 

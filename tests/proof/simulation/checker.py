@@ -9,7 +9,7 @@ from dataclasses import dataclass, field
 from functools import lru_cache
 from typing import NoReturn
 
-from super_node.raft.batch import decode_batch
+from super_node.raft.application.batch import decode_batch
 from super_node.raft.core.configuration import Configuration, decode_configuration
 from super_node.raft.core.effects import LogOperation, ResetLog, TruncateLog
 from super_node.raft.core.messages import (

@@ -8,9 +8,9 @@ from dataclasses import dataclass, field, replace
 from msgspec.structs import replace as replace_struct
 
 from super_node.ledger.points.policy import Policy
+from super_node.raft.application.sessions import Limits
 from super_node.raft.core.configuration import Configuration, Server
 from super_node.raft.core.state import CoreOptions
-from super_node.raft.sessions import Limits
 from super_node.raft.worker.startup import LEAVE_OUT_MS
 from tests.proof.simulation.sites import Sites, draw_sites
 from tests.proof.simulation.stored import DEFAULT_STORAGE, StorageOptions

@@ -12,7 +12,7 @@ from typing import Any
 
 from super_node.ledger.invariants import check_ledger
 from super_node.machine.machine import Machine
-from super_node.raft.batch import decode_batch
+from super_node.raft.application.batch import decode_batch
 from super_node.raft.core.configuration import decode_configuration
 from super_node.raft.core.messages import EntryKind
 from super_node.runtime.rules import FIRST

@@ -7,7 +7,7 @@ bounds; a command under ONCE, and one that a node passed on, is carried out when
 from __future__ import annotations
 
 from super_node.machine.transactions import decode_transaction
-from super_node.raft.batch import decode_commands
+from super_node.raft.application.batch import decode_commands
 from tests.proof.simulation.checker import violated
 
 Arguments = tuple[bytes, ...]

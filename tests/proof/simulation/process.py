@@ -25,7 +25,7 @@ from super_node.checks.rounds import Tester
 from super_node.fleet.projector_feed import ProjectorFeed
 from super_node.ledger.events import Events
 from super_node.machine.machine import Machine
-from super_node.raft.application import Application
+from super_node.raft.application.application import Application
 from super_node.raft.core.configuration import Configuration, encode_configuration
 from super_node.raft.core.core import RaftCore
 from super_node.raft.core.effects import AppendLog, HardState, LogOperation, ResetLog, TruncateLog

@@ -9,11 +9,11 @@ import pytest
 
 from super_node.commands import RefusedError
 from super_node.ledger.points.policy import Policy
-from super_node.raft.batch import encode_commands
+from super_node.raft.application.batch import encode_commands
+from super_node.raft.application.sessions import SessionTable
 from super_node.raft.core.effects import AppendLog, HardState, TruncateLog
 from super_node.raft.core.messages import AppendEntriesResponse, RequestVoteResponse
 from super_node.raft.peers.messages import Forward
-from super_node.raft.sessions import SessionTable
 from tests.proof.simulation.checker import Checker, SafetyViolation
 from tests.proof.simulation.events import Plan
 from tests.proof.simulation.faults import ServicePlan

@@ -29,7 +29,7 @@ from super_node.cli.main import main
 from super_node.ledger.measurement.findings import FindingCode, pack
 from super_node.machine.snapshot import GETTERS, REPLICATED
 from super_node.node import assembly_of
-from super_node.raft import replicated
+from super_node.raft.application import replicated
 from super_node.raft.worker.clock import LogClock, SystemClock
 from super_node.server import notifier
 from super_node.server.backups import AutomaticBackups

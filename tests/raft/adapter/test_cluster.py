@@ -17,8 +17,8 @@ from typing import Any
 import pytest
 
 from super_node.raft import IndeterminateError, NotAppliedError, RaftNode, StorageError
-from super_node.raft.adapter.frozen import SMALL_BYTES
-from super_node.raft.sessions import Limits
+from super_node.raft.application.sessions import Limits
+from super_node.raft.machine.frozen import SMALL_BYTES
 from tests.raft.adapter.support import PATIENT_S, Nodes, Notes, notes_with, read, write
 from tests.support.certificates import Authority
 from tests.support.loop import loop_of
@@ -369,7 +369,7 @@ def test_equal_states_are_not_reported(nodes: Nodes, caplog: pytest.LogCaptureFi
 def test_writes_continue_after_their_session_has_expired(
     nodes: Nodes, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("super_node.raft.adapter.machine.SESSION_LIMITS", Limits(idle_ms=0))
+    monkeypatch.setattr("super_node.raft.machine.machine.SESSION_LIMITS", Limits(idle_ms=0))
     node = nodes.start_alone()
     assert [write(node, number) for number in range(5)] == [1, 2, 3, 4, 5]
     assert loop_of(node).machine.sessions.tombstones
@@ -377,7 +377,7 @@ def test_writes_continue_after_their_session_has_expired(
 
 def test_a_call_does_not_make_housekeeping_due(nodes: Nodes, monkeypatch: pytest.MonkeyPatch) -> None:
     wakes: list[object] = []
-    monkeypatch.setattr("super_node.raft.access.Raft.wake", lambda raft: wakes.append(raft))
+    monkeypatch.setattr("super_node.raft.worker.access.NodeAccess.wake", lambda raft: wakes.append(raft))
     node = nodes.start_alone()
     assert write(node, 0) == 1 and not wakes
 

@@ -16,8 +16,8 @@ ROOT = Path(__file__).parents[3]
 PROGRAM = """
 import gc, itertools, os, sys, time, weakref
 from unittest.mock import patch
-from super_node.raft.adapter import collector
-from super_node.raft.adapter.collector import COLLECTOR
+from super_node.raft.machine import collector
+from super_node.raft.machine.collector import COLLECTOR
 
 class Holder:
     pass

@@ -15,8 +15,8 @@ from unittest.mock import patch
 
 import pytest
 
-from super_node.raft.adapter import future as future_module
-from super_node.raft.adapter.future import SLOW_TURN_S, CallFuture, Wakeups
+from super_node.raft.calls import future as future_module
+from super_node.raft.calls.future import SLOW_TURN_S, CallFuture, Wakeups
 
 
 def new_future() -> CallFuture:

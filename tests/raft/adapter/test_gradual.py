@@ -13,8 +13,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from super_node.raft.adapter import frozen, gradual, plain_state
-from super_node.raft.adapter.typed import Types
+from super_node.raft.machine import frozen
+from super_node.raft.values import gradual, plain_state
+from super_node.raft.values.typed import Types
 from tests.raft.adapter.test_plain import VALUES
 
 encode = msgspec.msgpack.encode

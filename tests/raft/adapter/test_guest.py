@@ -180,7 +180,7 @@ def test_a_stall_during_stop_ends_the_leadership(
 ) -> None:
     hook: list[bool] = []
     node = lead_with_node_1(nodes, Notes(), hook.append)
-    monkeypatch.setattr("super_node.raft.threads.JOIN_S", 0.05)
+    monkeypatch.setattr("super_node.raft.system.threads.JOIN_S", 0.05)
     monkeypatch.setattr("super_node.raft.node.DRAIN_S", 0.0)
     faults.begin(node)
     node.propose("b")

@@ -12,9 +12,9 @@ from typing import Any
 import pytest
 
 from super_node.raft import NotAppliedError, RaftNode, StorageError
-from super_node.raft.adapter import plain_state
-from super_node.raft.adapter.frozen import SMALL_BYTES, FrozenMachine
+from super_node.raft.machine.frozen import SMALL_BYTES, FrozenMachine
 from super_node.raft.system.isolated_fork import fork_isolated
+from super_node.raft.values import plain_state
 from tests.raft.adapter.support import PATIENT_S, Nodes, Notes, notes_with, read, write
 from tests.support.loop import loop_of
 from tests.support.waiting import eventually

@@ -79,7 +79,7 @@ def test_a_failed_start_leaves_a_new_node_until_stop(nodes: Nodes) -> None:
 
 
 def test_a_worker_that_outlives_stop_leaves_nothing(nodes: Nodes, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("super_node.raft.threads.JOIN_S", 0.05)
+    monkeypatch.setattr("super_node.raft.system.threads.JOIN_S", 0.05)
     threads = set(threading.enumerate())
     released = threading.Event()
     node = nodes.start_alone(on_leadership=lambda leads: leads or released.wait())

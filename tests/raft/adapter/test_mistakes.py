@@ -274,7 +274,7 @@ def test_futures_end_while_apply_blocks(nodes: Nodes, caplog: pytest.LogCaptureF
 
 
 def test_stop_ends_the_futures_of_a_blocked_node(nodes: Nodes, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("super_node.raft.threads.JOIN_S", 0.05)
+    monkeypatch.setattr("super_node.raft.system.threads.JOIN_S", 0.05)
     monkeypatch.setattr("super_node.raft.node.DRAIN_S", 0.05)
     entered = threading.Event()
     released = threading.Event()
@@ -358,6 +358,6 @@ def test_ctrl_c_interrupts_a_replay(nodes: Nodes) -> None:
 
 def test_a_call_after_a_fork_raises(nodes: Nodes, monkeypatch: pytest.MonkeyPatch) -> None:
     node = nodes.start_alone()
-    monkeypatch.setattr("super_node.raft.adapter.calls.getpid", lambda: 1)
+    monkeypatch.setattr("super_node.raft.calls.calls.getpid", lambda: 1)
     with pytest.raises(RuntimeError, match="fork"):
         node.propose(1)

@@ -15,9 +15,10 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from super_node.raft.adapter import frozen, plain, plain_state
-from super_node.raft.adapter.machine import AdaptedMachine
+from super_node.raft.machine import frozen
+from super_node.raft.machine.machine import AdaptedMachine
 from super_node.raft.storage.errors import SnapshotFormatError
+from super_node.raft.values import plain, plain_state
 from tests.raft.adapter.support import Notes, notes_with
 
 SCALARS = (

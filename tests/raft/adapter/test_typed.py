@@ -16,9 +16,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from super_node.raft.adapter import plain, plain_state
-from super_node.raft.adapter.state_hash import hash_state
-from super_node.raft.adapter.typed import Types
+from super_node.raft.values import plain, plain_state
+from super_node.raft.values.state_hash import hash_state
+from super_node.raft.values.typed import Types
 
 LIMIT = 1 << 20
 BERLIN = ZoneInfo("Europe/Berlin")

@@ -13,8 +13,8 @@ from typing import Annotated, Any
 import msgspec
 import pytest
 
-from super_node.raft.adapter import plain
-from super_node.raft.adapter.typed import Types, UnreadableError
+from super_node.raft.values import plain
+from super_node.raft.values.typed import Types, UnreadableError
 from tests.raft.adapter.test_typed import LIMIT, TYPES, Color, Mode, Seat, Take, Tree, restored, sent
 
 type Nested = int | list[Nested] | list[Nested | None]

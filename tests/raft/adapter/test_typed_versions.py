@@ -10,7 +10,7 @@ from uuid import UUID, uuid4
 
 import pytest
 
-from super_node.raft.adapter.typed import Types, UnreadableError
+from super_node.raft.values.typed import Types, UnreadableError
 from tests.raft.adapter.test_typed import sent
 
 OldMode = enum.Flag("Mode", "READ")

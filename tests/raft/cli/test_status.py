@@ -12,7 +12,7 @@ import pytest
 from msgspec.structs import replace
 
 from super_node.raft import RaftNode, load_settings
-from super_node.raft.adapter.client_messages import NodeReport
+from super_node.raft.calls.client_messages import NodeReport
 from super_node.raft.cli import survey
 from super_node.raft.client.direct import NodeConnection
 from super_node.raft.version import VERSION

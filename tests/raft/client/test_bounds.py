@@ -9,13 +9,14 @@ from contextlib import suppress
 import pytest
 
 from super_node.raft import RaftNode
-from super_node.raft.adapter import client_port, leases, plain
-from super_node.raft.adapter.channel import frame_of
-from super_node.raft.adapter.client_messages import Ask, Goodbye, Lease, Reply, Write, decode_server_message
-from super_node.raft.adapter.requests import QUERY, WATCH, fingerprint_of
+from super_node.raft.calls.channel import frame_of
+from super_node.raft.calls.client_messages import Ask, Goodbye, Lease, Reply, Write, decode_server_message
+from super_node.raft.calls.requests import QUERY, WATCH, fingerprint_of
+from super_node.raft.client_service import client_port, leases
 from super_node.raft.core.messages import RequestVote
 from super_node.raft.node import report_of
 from super_node.raft.peers.frames import FrameDecoder
+from super_node.raft.values import plain
 from tests.raft.adapter.support import PATIENT_S, Nodes, notes_with, read, write
 from tests.support.waiting import eventually
 

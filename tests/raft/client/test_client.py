@@ -22,7 +22,7 @@ from super_node.raft import (
     load_settings,
 )
 from super_node.raft.node import report_of
-from super_node.raft.threads import CLIENT
+from super_node.raft.system.threads import CLIENT
 from tests.raft.adapter.support import PATIENT_S, Nodes, Notes, notes_with, read, write
 from tests.support.certificates import Authority
 from tests.support.loop import loop_of

@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from super_node.raft import CommandError, NotAppliedError, RaftClient, RaftNode, StateMachine
-from super_node.raft.adapter.channel import Channel
+from super_node.raft.calls.channel import Channel
 from super_node.raft.node import report_of
 from super_node.raft.worker.clock import SystemClock
 from tests.raft.adapter.support import PATIENT_S, Nodes, write

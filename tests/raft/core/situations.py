@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import random
 
-from super_node.raft.batch import encode_batch
+from super_node.raft.application.batch import encode_batch
 from super_node.raft.core.configuration import Configuration, Server
 from super_node.raft.core.core import RaftCore
 from super_node.raft.core.effects import AppendLog, Effects, HardState, TruncateLog

@@ -12,11 +12,11 @@ from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
 
+from super_node.raft.application.replicated import ReplicatedMachine
 from super_node.raft.core.configuration import Configuration, encode_configuration
 from super_node.raft.core.effects import HardState
 from super_node.raft.core.messages import InstallSnapshot, InstallSnapshotResponse
 from super_node.raft.core.state import Role
-from super_node.raft.replicated import ReplicatedMachine
 from super_node.raft.storage.disk import Disk
 from super_node.raft.storage.snapshots import SnapshotInfo, SnapshotStore
 from super_node.raft.worker.snapshot_receiver import SnapshotReceiver

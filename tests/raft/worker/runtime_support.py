@@ -14,9 +14,9 @@ from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
 
-from super_node.raft.access import Raft
-from super_node.raft.application import Application
-from super_node.raft.batch import decode_batch, decode_commands, encode_batch
+from super_node.raft.application.application import Application
+from super_node.raft.application.batch import decode_batch, decode_commands, encode_batch
+from super_node.raft.application.request import OnDone, Request
 from super_node.raft.core.configuration import Configuration
 from super_node.raft.core.effects import HardState
 from super_node.raft.core.messages import (
@@ -31,7 +31,6 @@ from super_node.raft.node import RaftNode
 from super_node.raft.peers.frames import MessageCodec
 from super_node.raft.peers.handshake import PeerAddress
 from super_node.raft.peers.messages import Forward, PeerMessage, Ping, Pong
-from super_node.raft.request import OnDone, Request
 from super_node.raft.settings import (
     ClusterSettings,
     LimitSettings,
@@ -42,6 +41,7 @@ from super_node.raft.settings import (
 )
 from super_node.raft.storage.node_storage import NodeStorage
 from super_node.raft.version import FIRST_RULES
+from super_node.raft.worker.access import NodeAccess
 from super_node.raft.worker.child import take_snapshot
 from super_node.raft.worker.snapshots import Fork
 from super_node.raft.worker.startup import servers_of
@@ -264,7 +264,7 @@ class Bench:
         newest_rules: int = FIRST_RULES,
         leave_out_ms: float = 0,
         managed: bool = False,
-        application: Callable[[Raft], Application] = TinyApplication,
+        application: Callable[[NodeAccess], Application] = TinyApplication,
     ) -> None:
         """founding: other members than so many voters. identity: node 1's. directory: a real data directory
         instead of none, with its log, term and snapshots. newest_rules: that node 1 can apply."""

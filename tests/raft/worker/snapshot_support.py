@@ -6,7 +6,7 @@ import time
 from collections.abc import Callable
 from typing import Any
 
-from super_node.raft.replicated import ReplicatedMachine
+from super_node.raft.application.replicated import ReplicatedMachine
 from super_node.raft.storage.snapshots import SnapshotStore
 from super_node.raft.worker.child import Child, ChildResult, Outcome
 from tests.raft.worker.runtime_support import Bench

@@ -12,13 +12,13 @@ from typing import Any
 import msgspec
 import pytest
 
+from super_node.raft.application.failures import DISPUTED
 from super_node.raft.core.configuration import Configuration
 from super_node.raft.core.invariants import InvariantError
 from super_node.raft.core.state import Role
-from super_node.raft.failures import DISPUTED
-from super_node.raft.modes import Mode
 from super_node.raft.peers.frames import MessageCodec
 from super_node.raft.peers.messages import DigestReport, Forward, ForwardReply, Ping
+from super_node.raft.settings.modes import Mode
 from super_node.raft.storage.errors import DivergedError
 from super_node.raft.worker.applier import apply_stored
 from super_node.raft.worker.child import Child, ChildResult, Outcome, fork_result

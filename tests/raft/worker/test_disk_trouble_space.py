@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
+from super_node.raft.application.failures import NO_SPACE
 from super_node.raft.core.messages import AppendEntriesResponse
-from super_node.raft.failures import NO_SPACE
 from super_node.raft.peers.messages import Forward, ForwardReply
 from super_node.raft.worker.writes import GATHER_MS
 from tests.raft.worker.runtime_support import TIMEOUT_MAX, Bench, Waiter

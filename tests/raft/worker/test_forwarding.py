@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
+from super_node.raft.application.replies import Error
 from super_node.raft.peers.frames import MAX_PAYLOAD_BYTES
 from super_node.raft.peers.messages import Forward, ForwardReply
-from super_node.raft.replies import Error
 from super_node.raft.worker.forwarded import MAX_COMMANDS, MAX_FORWARD_BYTES, MAX_REPLY_BYTES, within_a_frame
 from tests.raft.worker.runtime_support import (
     TIMEOUT_MAX,

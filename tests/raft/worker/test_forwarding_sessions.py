@@ -6,13 +6,13 @@ import random
 
 import pytest
 
-from super_node.raft.batch import encode_commands
+from super_node.raft.application.batch import encode_commands
+from super_node.raft.application.failures import BUSY, INDETERMINATE, NOT_LEADER, NOT_TAKEN, UNKNOWN_COMMAND
+from super_node.raft.application.replicated import ReplicatedMachine
+from super_node.raft.application.sessions import KEPT_REPLIES
 from super_node.raft.core.messages import RequestVoteResponse
 from super_node.raft.core.state import Role
-from super_node.raft.failures import BUSY, INDETERMINATE, NOT_LEADER, NOT_TAKEN, UNKNOWN_COMMAND
 from super_node.raft.peers.messages import Forward, ForwardReply
-from super_node.raft.replicated import ReplicatedMachine
-from super_node.raft.sessions import KEPT_REPLIES
 from super_node.raft.worker.forwarding import MAX_JOINED_BYTES, RETRY_MS, SESSIONS
 from tests.raft.tiny import TinyMachine
 from tests.raft.worker.runtime_support import TIMEOUT_MAX, Bench, Waiter, following, is_error, passed_on

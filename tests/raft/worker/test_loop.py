@@ -8,6 +8,7 @@ from typing import Any, cast
 
 import pytest
 
+from super_node.raft.application.request import NEVER
 from super_node.raft.core.invariants import ProtocolViolation
 from super_node.raft.core.messages import (
     AppendEntries,
@@ -30,7 +31,6 @@ from super_node.raft.peers.messages import (
     Ping,
     Pong,
 )
-from super_node.raft.request import NEVER
 from super_node.raft.storage.errors import DiskFullError, StorageError
 from super_node.raft.worker.applier import COMMANDS_PER_ITERATION
 from super_node.raft.worker.clock_check import CONFIRM_MS
@@ -754,7 +754,8 @@ def test_another_thread_leaves_the_election_to_the_worker() -> None:
     assert bench.state.role is Role.PRE_CANDIDATE
 
 
-# --- the application's hooks (raft/application.py) ----------------------------------------------------
+# --- the application's hooks (raft/application/application.py)
+# ----------------------------------------------------
 
 
 def test_a_new_leader_calls_leader_elected_before_it_routes_a_request() -> None:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from super_node.raft.batch import decode_batch, encode_batch
+from super_node.raft.application.batch import decode_batch, encode_batch
 from super_node.raft.core.configuration import Configuration
 from super_node.raft.core.messages import Entry, EntryKind, RequestVoteResponse
 from super_node.raft.core.state import Role

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import pytest
 
+from super_node.raft.application.failures import NO_SPACE, NOT_TAKEN
 from super_node.raft.core.configuration import Configuration, Server, encode_configuration
 from super_node.raft.core.messages import AppendEntries, AppendEntriesResponse, Entry, EntryKind
 from super_node.raft.core.state import Role
-from super_node.raft.failures import NO_SPACE, NOT_TAKEN
 from super_node.raft.peers.messages import Forward, Pong
 from super_node.raft.worker.membership import MAX_WAITING
 from tests.raft.worker.runtime_support import Bench, Waiter, is_error

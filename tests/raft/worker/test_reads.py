@@ -6,9 +6,9 @@ from collections.abc import Callable
 
 import pytest
 
+from super_node.raft.application.failures import NO_SPACE
 from super_node.raft.core.messages import AppendEntriesResponse, ReadIndexRequest, ReadIndexResponse
 from super_node.raft.core.state import Role
-from super_node.raft.failures import NO_SPACE
 from super_node.raft.peers.messages import Forward, ForwardReply
 from super_node.raft.worker.reads import READS_PER_ITERATION
 from tests.raft.worker.runtime_support import (

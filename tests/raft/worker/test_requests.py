@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from super_node.raft.replies import OK
-from super_node.raft.request import Request
+from super_node.raft.application.replies import OK
+from super_node.raft.application.request import Request
 from super_node.raft.worker.requests import Requests
 from tests.raft.tiny import TinyRequest
 from tests.raft.worker.runtime_support import Bench, is_error

@@ -7,10 +7,10 @@ import random
 
 import pytest
 
+from super_node.raft.application.failures import NOT_LEADER, UNKNOWN_COMMAND
 from super_node.raft.core.configuration import Configuration, encode_configuration
 from super_node.raft.core.messages import AppendEntries, Entry, EntryKind, RequestVoteResponse
 from super_node.raft.core.state import Role
-from super_node.raft.failures import NOT_LEADER, UNKNOWN_COMMAND
 from super_node.raft.peers.messages import Forward, ForwardReply
 from super_node.raft.worker.forwarding import RETRY_MS
 from super_node.raft.worker.writes import MAX_ENTRY_BYTES

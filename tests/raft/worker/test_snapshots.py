@@ -16,6 +16,7 @@ from typing import Any
 
 import pytest
 
+from super_node.raft.application.replicated import ReplicatedMachine
 from super_node.raft.core.configuration import (
     Configuration,
     Server,
@@ -25,7 +26,6 @@ from super_node.raft.core.configuration import (
 from super_node.raft.core.messages import AppendEntries, Entry, EntryKind
 from super_node.raft.node import raft_node_worker
 from super_node.raft.peers.messages import Forward
-from super_node.raft.replicated import ReplicatedMachine
 from super_node.raft.storage.errors import StorageError
 from super_node.raft.storage.snapshots import SnapshotStore
 from super_node.raft.worker import snapshots as snapshots_module

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from super_node.raft.failures import DISK_STALLED
+from super_node.raft.application.failures import DISK_STALLED
 from super_node.raft.worker.disk_trouble import CHECK_MS
 from super_node.raft.worker.writes import GATHER_MS
 from tests.raft.worker.runtime_support import TIMEOUT_MAX, Bench

@@ -6,7 +6,7 @@ import random
 
 import pytest
 
-from super_node.raft.batch import BatchFormatError, encode_batch
+from super_node.raft.application.batch import BatchFormatError, encode_batch
 from super_node.raft.core.messages import (
     AppendEntries,
     AppendEntriesResponse,

@@ -22,7 +22,7 @@ from super_node.operations.payouts.changes.service_differences import Comparison
 from super_node.operations.payouts.changes.services import Fleet
 from super_node.operations.payouts.concern import ConcernCode
 from super_node.pay.currency_units import display, signed_money
-from super_node.raft.formatting import counted, listed
+from super_node.raft.text.formatting import counted, listed
 from super_node.runtime.threads import free_in_steps
 
 _OF_EXCUSES = (ConcernCode.EXCUSE, ConcernCode.BACK_PAY)

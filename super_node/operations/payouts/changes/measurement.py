@@ -24,7 +24,7 @@ from super_node.operations.payouts.changes.service_differences import is_mostly,
 from super_node.operations.payouts.changes.trail import authors_of
 from super_node.operations.payouts.concern import ConcernCode
 from super_node.operations.payouts.period_totals import earned_in
-from super_node.raft.formatting import short_duration
+from super_node.raft.text.formatting import short_duration
 
 # Every other key can decide on a ban, or on what is measured. That changes the pay for time too.
 _ONLY_FOR_POINTS = {"rewards.reward", "rewards.penalty"}

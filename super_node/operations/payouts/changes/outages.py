@@ -14,7 +14,7 @@ from super_node.operations.payouts.changes.pricing import Pricing
 from super_node.operations.payouts.concern import ConcernCode
 from super_node.operations.wide_outages import PastOutage, past_outages, without_downtime
 from super_node.pay.currency_units import signed_money
-from super_node.raft.formatting import short_duration
+from super_node.raft.text.formatting import short_duration
 from super_node.runtime.threads import free_in_steps
 from super_node.runtime.wording import moment_label
 

@@ -32,7 +32,7 @@ from super_node.operations.payouts.changes.inputs import (
 )
 from super_node.operations.payouts.changes.trail import EntriesByCode, authors_of
 from super_node.operations.payouts.concern import ConcernCode
-from super_node.raft.formatting import short_duration
+from super_node.raft.text.formatting import short_duration
 from super_node.runtime.wording import owner_label
 
 _LONG_MAINTENANCE = Fraction(1, 10)  # of the time enrolled; it is listed even if it is as before

@@ -16,7 +16,7 @@ from super_node.operations.payouts.period_payout import PeriodPayout
 from super_node.pay.compute import base_of
 from super_node.pay.currency_units import display
 from super_node.pay.plan import Plan, thresholds
-from super_node.raft.formatting import counted
+from super_node.raft.text.formatting import counted
 from super_node.runtime.wording import (
     abridged,
     owner_label,

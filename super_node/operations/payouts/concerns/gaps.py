@@ -12,7 +12,7 @@ from super_node.ledger.points.payout_replies import PayoutDescription
 from super_node.ledger_client import LedgerClient
 from super_node.operations.payouts.concern import Concern, ConcernCode
 from super_node.operations.payouts.concerns.scope import Scope
-from super_node.raft.formatting import counted
+from super_node.raft.text.formatting import counted
 from super_node.runtime.wording import moment_label
 
 LONG_GAP_MS = 3_600_000  # a restart or an upgrade takes less

@@ -23,7 +23,7 @@ from super_node.operations.payouts.period_payout import PeriodPayout
 from super_node.operations.requests import all_open_requests
 from super_node.pay.compute import PayoutResult
 from super_node.pay.currency_units import display
-from super_node.raft.formatting import counted
+from super_node.raft.text.formatting import counted
 from super_node.runtime.wording import (
     abridged,
     moment_label,

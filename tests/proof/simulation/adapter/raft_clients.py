@@ -10,20 +10,20 @@ import random
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
-from super_node.raft.adapter.calls import Call, Calls
-from super_node.raft.adapter.client_messages import (
+from super_node.raft.application.failures import Unavailable
+from super_node.raft.application.request import NEVER
+from super_node.raft.calls.calls import Call, Calls
+from super_node.raft.calls.client_messages import (
     ClientMessage,
     Goodbye,
     Lease,
     Write,
     decode_server_message,
 )
-from super_node.raft.adapter.codec import Codec
 from super_node.raft.client.dispatcher import Dispatcher
 from super_node.raft.client.handle import RaftClient
-from super_node.raft.failures import Unavailable
-from super_node.raft.request import NEVER
 from super_node.raft.settings import LimitSettings
+from super_node.raft.values.codec import Codec
 from tests.proof.simulation.adapter.replicas import Registers
 from tests.proof.simulation.adapter.streams import Arrival, Signal, Stream
 

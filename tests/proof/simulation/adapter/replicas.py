@@ -10,14 +10,14 @@ from collections import Counter
 from collections.abc import Iterator
 from typing import Any
 
-from super_node.raft.adapter.machine import UPGRADE
+from super_node.raft.application.replicated import ReplicatedMachine
 from super_node.raft.core.configuration import decode_configuration
 from super_node.raft.core.messages import EntryKind
 from super_node.raft.core.state import Role
-from super_node.raft.modes import LIBRARY
+from super_node.raft.machine.machine import UPGRADE
 from super_node.raft.node import RaftNode
 from super_node.raft.peers.messages import DigestReport, PeerMessage
-from super_node.raft.replicated import ReplicatedMachine
+from super_node.raft.settings.modes import LIBRARY
 from super_node.raft.state_machine import StateMachine
 from super_node.raft.worker.loop import Loop
 from tests.proof.chaos.linearizability import MODELS

@@ -14,7 +14,7 @@ from dataclasses import replace
 from functools import partial
 from unittest.mock import patch
 
-from super_node.raft.adapter import clients
+from super_node.raft.client_service import clients
 from super_node.raft.core.configuration import Configuration, Server
 from super_node.raft.peers.messages import DigestReport, Forward, PeerMessage
 from super_node.raft.storage.errors import OutdatedMachineError

@@ -15,10 +15,10 @@ from typing import TYPE_CHECKING
 
 import msgspec
 
-from super_node.raft.adapter.client_messages import Reply, ServerMessage, Write, decode_client_message
-from super_node.raft.adapter.client_port import ClientPort
-from super_node.raft.adapter.clients import Client, ClientService, Link
-from super_node.raft.request import Request
+from super_node.raft.application.request import Request
+from super_node.raft.calls.client_messages import Reply, ServerMessage, Write, decode_client_message
+from super_node.raft.client_service.client_port import ClientPort
+from super_node.raft.client_service.clients import Client, ClientService, Link
 
 if TYPE_CHECKING:
     from tests.proof.simulation.adapter.replicas import AdapterNode

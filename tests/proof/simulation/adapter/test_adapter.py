@@ -8,19 +8,20 @@ from typing import Any
 
 import pytest
 
-from super_node.raft.adapter import frozen, leases
 from super_node.raft.adapter.application import Adapter
-from super_node.raft.adapter.calls import Calls, Watch
-from super_node.raft.adapter.clients import ClientService
-from super_node.raft.adapter.future import CallFuture
-from super_node.raft.adapter.machine import AdaptedMachine
-from super_node.raft.adapter.requests import WATCH
-from super_node.raft.adapter.upgrades import Upgrades
-from super_node.raft.adapter.watches import Watches
+from super_node.raft.application.request import NEVER, Request
+from super_node.raft.application.sessions import SessionTable
+from super_node.raft.calls.calls import Calls, Watch
+from super_node.raft.calls.future import CallFuture
+from super_node.raft.calls.requests import WATCH
 from super_node.raft.client.dispatcher import Dispatcher
+from super_node.raft.client_service import leases
+from super_node.raft.client_service.clients import ClientService
+from super_node.raft.machine import frozen
+from super_node.raft.machine.machine import AdaptedMachine
+from super_node.raft.machine.upgrades import Upgrades
+from super_node.raft.machine.watches import Watches
 from super_node.raft.peers.messages import Schema
-from super_node.raft.request import NEVER, Request
-from super_node.raft.sessions import SessionTable
 from super_node.raft.worker.membership import Membership
 from super_node.raft.worker.reads import Reads
 from super_node.raft.worker.requests import Requests

@@ -1,0 +1,1 @@
+"""Formats numbers for people, and reads them as people type them."""

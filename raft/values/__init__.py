@@ -1,0 +1,1 @@
+"""Encodes a user's commands, results, errors and states. Start reading at codec.py."""

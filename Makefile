@@ -103,7 +103,7 @@ test-python:  ## test the setup, the demo and version-sensitive code on another 
 	PIP_QUIET=1 PIP_COMPILE=0 $(MAKE) setup VENV="$$directory" && \
 	"$$directory/bin/python" -m pytest -n 2 --dist loadfile tests/demo/test_demo.py::test_a_secure_demo_in_a_terminal \
 	  tests/security/test_pem.py tests/raft/storage/test_faults.py tests/raft/worker/test_child.py \
-	  tests/raft/adapter/test_collector.py tests/raft/adapter/test_future.py tests/raft/adapter/test_gradual.py \
+	  tests/raft/adapter/test_future.py tests/raft/adapter/test_gradual.py \
 	  tests/checks/test_probe.py tests/ledger/test_versioned.py tests/test_main_job.py tests/released/test_logs.py
 
 released: setup  ## record this release's data, formats, interfaces and behavior for test-released

@@ -447,8 +447,6 @@ class RaftNode[Command = Any, Question = Any, Result = Any, Answer = Any](NodeMe
         """Open the data directory and build the loop, without starting a thread. stop() closes them."""
         self._life.begin_start()
         try:
-            if self._adapter is not None:
-                self._adapter.lifecycle.watch_collector(self._life.opened)
             self._network, self._confirmed = open_node(
                 self._raft_loop, self._disk, self._on_fatal, self._life.opened
             )

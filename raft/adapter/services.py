@@ -17,7 +17,6 @@ from ..application.services import PeerPort, Services
 from ..calls.calls import Calls
 from ..client_service.client_port import ClientPort
 from ..client_service.clients import ClientService
-from ..machine.collector import COLLECTOR
 from ..peers.reachability import why_unreachable
 from ..security.certificates import Certificates, certificates_of
 from ..state_machine import StateMachine
@@ -67,10 +66,6 @@ class AdapterServices(Services):
         self._certificates = certificates_of(self._settings, self._node_id)
         return self._certificates
 
-    def watch_collector(self, opened: ExitStack) -> None:
-        """Keep garbage collections short, from before the snapshot is loaded until `opened` is closed."""
-        opened.enter_context(COLLECTOR.watching(self._machine))
-
     def open(self, port: PeerPort, opened: ExitStack) -> None:
         self._port = port
         # These callbacks fail the calls even if the port cannot be opened and the worker never runs.
@@ -110,7 +105,6 @@ class AdapterServices(Services):
             log.warning("%s", reason)
 
     def measure(self) -> None:
-        COLLECTOR.audit()
         if self._certificates is not None:
             self._watch_certificates(self._certificates)
 

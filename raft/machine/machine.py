@@ -40,7 +40,6 @@ from ..values.replies import (
 from ..values.typed import UnreadableError
 from ..worker.forwarded import MAX_REPLY_BYTES
 from . import frozen
-from .collector import COLLECTOR
 from .restore_check import RestoreCheck
 
 log = logging.getLogger(__name__)
@@ -242,10 +241,6 @@ class AdaptedMachine(ReplicatedMachine):
         """Read a snapshot without calling the user's machine. Any thread may call this.
 
         Raise SnapshotFormatError if the snapshot is invalid, and StorageError if the code cannot read it."""
-        with COLLECTOR.loading():
-            self._load(chunks)
-
-    def _load(self, chunks: Iterable[bytes]) -> None:
         header, parts, encoded_state = frozen.load(chunks)
         self.applied_index = header.applied_index
         self.applied_term = header.applied_term

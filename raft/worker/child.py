@@ -8,8 +8,8 @@ the page tables. It also pauses briefly for each page that it changes afterwards
 
 The child has only the thread that forked. A lock that another thread held at that moment stays locked in the
 child forever. The child therefore runs only the code that dumps or hashes the state, the storage's system
-calls, and C code without locks. It must not write log messages, import, print or run exit handlers. It runs
-no hook, finalizer or signal handler of the program either: see raft/system/isolated_fork.py.
+calls, and C code without locks. It must not write log messages, import, print or run exit handlers. It blocks
+all signals and collects no garbage, because a handler or a finalizer could do any of these.
 
 The child first releases every file except its pipe to the parent, including the connections of libraries such
 as pymongo. The child dies with its parent, and is killed if it is stuck, or after a time limit.
@@ -21,6 +21,7 @@ is fsynced in small pieces (raft/storage/snapshots.py), so an fsync of the log n
 from __future__ import annotations
 
 import contextlib
+import gc
 import os
 import re
 import signal
@@ -34,7 +35,6 @@ from pathlib import Path
 from ..application.replicated import NICE, ReplicatedMachine
 from ..storage.errors import DiskFullError, NoSnapshotError
 from ..storage.snapshots import SnapshotStore
-from ..system.isolated_fork import fork_isolated
 from ..system.sockets import end_with_parent, give_way
 
 TIMEOUT_S = 1800.0
@@ -164,7 +164,7 @@ def fork_result(compute: Callable[[], bytes], *, timeout_s: float = TIMEOUT_S, n
     """
     reader, writer = os.pipe2(os.O_CLOEXEC | os.O_NONBLOCK)
     try:
-        pid = fork_isolated(partial(_run_child, compute, reader, writer, os.getpid(), nice))
+        pid = _fork(partial(_run_child, compute, reader, writer, os.getpid(), nice))
     except BaseException:
         os.close(reader)
         raise
@@ -179,6 +179,23 @@ def take_snapshot(machine: ReplicatedMachine, store: SnapshotStore, configuratio
     `configuration` is the cluster's encoded configuration at the machine's applied_index. Once the child is
     DONE, call store.adopt(index). After any other outcome, call store.discard_unfinished()."""
     return fork_result(partial(_write_snapshot, machine, store, configuration), nice=machine.snapshot_nice)
+
+
+def _fork(work: Callable[[], None]) -> int:
+    """Fork a child that calls work() and exits, without running exit handlers. Return its pid."""
+    mask = signal.pthread_sigmask(signal.SIG_BLOCK, signal.valid_signals())
+    try:
+        pid = os.fork()
+        if pid == 0:
+            try:
+                gc.disable()
+                work()
+                os._exit(0)
+            finally:
+                os._exit(1)
+    finally:
+        signal.pthread_sigmask(signal.SIG_SETMASK, mask)
+    return pid
 
 
 # --- in the child
@@ -221,7 +238,7 @@ def _detach(pipe: int, parent: int, nice: int) -> None:
     """Release the parent's files, die with the parent, and lower the priority."""
     end_with_parent(parent, signal.SIGKILL)
 
-    # The numbers stay in use. Otherwise an audit hook's write to its own file could reach the child's file.
+    # The numbers stay in use. Otherwise an object that owns one could close a file of the child.
     inherited = {0, 1, 2, *map(int, os.listdir("/proc/self/fd"))}  # noqa: PTH208 - only the names are needed
     null_fd = os.open(os.devnull, os.O_RDWR)
     for fd in inherited - {pipe, null_fd}:

@@ -68,7 +68,7 @@ _ADVICE = {
         "snapshot may take as much again as the state does. Until one succeeds the log keeps growing"
     ),
     ChildResult.TIMEOUT: "is the disk or the CPU overloaded? Until one succeeds the log keeps growing",
-    ChildResult.STUCK: "audit hooks and records' properties run in the child, so they must take no lock",
+    ChildResult.STUCK: "a record's properties run in the child, so they must take no lock",
     ChildResult.CANCELLED: "the node is stopping",
 }
 _NO_FORK_ADVICE = (

@@ -13,7 +13,6 @@ import pytest
 
 from super_node.raft import NotAppliedError, RaftNode, StorageError
 from super_node.raft.machine.frozen import SMALL_BYTES, FrozenMachine
-from super_node.raft.system.isolated_fork import fork_isolated
 from super_node.raft.values import plain_state
 from tests.raft.adapter.support import PATIENT_S, Nodes, Notes, notes_with, read, write
 from tests.support.loop import loop_of
@@ -113,11 +112,14 @@ def test_an_unsupported_value_is_named_and_the_node_continues(
 def test_an_incomplete_restore_fails_the_start(
     nodes: Nodes, monkeypatch: pytest.MonkeyPatch, child: str
 ) -> None:
-    def fail_to_fork(_work: object) -> int:
+    def fail_to_fork() -> int:
         raise OSError("no memory")
 
-    def fork_and_kill(_work: object) -> int:
-        return fork_isolated(lambda: os.kill(os.getpid(), signal.SIGKILL))
+    def fork_and_kill(fork: Callable[[], int] = os.fork) -> int:
+        pid = fork()
+        if pid == 0:
+            os.kill(os.getpid(), signal.SIGKILL)
+        return pid
 
     nodes.sections["storage"] = {"snapshot_every_entries": 1}
     write_until_snapshot(nodes.start_alone())
@@ -125,7 +127,7 @@ def test_an_incomplete_restore_fails_the_start(
 
     if child != "works":
         fork = fork_and_kill if child == "is killed" else fail_to_fork
-        monkeypatch.setattr("super_node.raft.worker.child.fork_isolated", fork)
+        monkeypatch.setattr(os, "fork", fork)
     with pytest.raises(StorageError, match="returns another state"):
         nodes.start_alone(notes_with(restore=lambda _state: None))
     assert read(nodes.start_alone())[0] == LARGE

@@ -238,13 +238,10 @@ def test_it_works_beside_threads_that_hold_locks(tmp_path: Path) -> None:
     assert [outcome.result for outcome in outcomes] == [ChildResult.DONE] * 10
 
 
-@pytest.mark.parametrize("hook_s", [0, 60], ids=["at work", "stuck in an audit hook"])
-def test_the_child_dies_with_its_parent(hook_s: int) -> None:
+def test_the_child_dies_with_its_parent() -> None:
     script = (
-        "import sys, time, os, threading\n"
+        "import time, os\n"
         "from super_node.raft.worker.child import fork_result\n"
-        "parent, never = os.getpid(), threading.Event()\n"
-        f"sys.addaudithook(lambda *_: os.getpid() == parent or never.wait({hook_s}))\n"
         "child = fork_result(lambda: time.sleep(60))\n"
         "print(child.pid, flush=True)\n"
         "time.sleep(0.3)\n"
@@ -282,117 +279,28 @@ def test_the_child_is_the_first_to_end_when_memory_runs_out() -> None:
     assert (child.result, score.read_bytes()) == (b"1000\n", before)
 
 
-GUEST = """
-import os, signal, sys, threading, time
+SIGNALS = """
+import gc, os, signal
 from super_node.raft.worker.child import fork_result
 
-def report(text):
-    place = "the parent" if os.getpid() == parent else "a child"
-    os.makedirs(f"{sys.argv[1]}/{text} in {place}", exist_ok=True)
-
-class Session:
-    def __del__(self):
-        report("finalizer")
-
-def serve():
-    local.session = Session()
-    time.sleep(0.002)
-
-def start_threads():
-    while not may_end.is_set():
-        threading.Thread(target=serve).start()
-        sum(range(20_000))
-
-parent = os.getpid()
-local, may_end = threading.local(), threading.Event()
-threading.Thread(target=start_threads).start()
-os.register_at_fork(before=lambda: report("hook"), after_in_child=lambda: report("hook"))
-signal.signal(signal.SIGUSR1, lambda *_: report("handler"))
+handled = []
+signal.signal(signal.SIGUSR1, lambda *_: handled.append(1))
 signal.signal(signal.SIGCHLD, signal.SIG_IGN)
-sys.setswitchinterval(0.0001)  # so that another thread asks for the interpreter's lock during each fork
 
 def signal_itself():
     os.kill(os.getpid(), signal.SIGUSR1)
-    return b"result"
+    return f"{handled} {gc.isenabled()}".encode()
 
-children = [fork_result(signal_itself, nice=0, timeout_s=20) for _ in range(30)]
-print({(child.wait().result.name, child.result) for child in children})
+child = fork_result(signal_itself, nice=0)
+print(child.wait().result.name, child.result.decode(), signal.pthread_sigmask(signal.SIG_BLOCK, []))
 print(fork_result(lambda: os._exit(0), nice=0).wait().result.name)
-may_end.set()
 """
 
 
-def run_guest(directory: Path, preamble: str = "") -> None:
-    command = [sys.executable, "-W", "error", "-c", preamble + GUEST, str(directory)]
+def test_a_child_runs_no_handler_and_reports_to_a_parent_that_ignores_sigchld() -> None:
+    command = [sys.executable, "-c", SIGNALS]
     done = subprocess.run(command, cwd=ROOT, capture_output=True, check=False, timeout=100, text=True)
-    assert (done.stdout, done.stderr) == ("{('DONE', b'result')}\nKILLED\n", "")
-
-
-def test_the_child_runs_nothing_of_a_program_that_ignores_its_children(tmp_path: Path) -> None:
-    run_guest(tmp_path)
-    assert names(tmp_path) == ["finalizer in the parent"]
-
-
-SLOW_HOOK = """
-import os, sys, time
-
-def hook(event, arguments, seen=[], parent=os.getpid()):
-    if event == "ctypes.call_function" and os.getpid() == parent:
-        seen.append(arguments)
-        time.sleep(0.003)  # other threads start meanwhile
-
-sys.addaudithook(hook)
-"""
-
-
-def test_an_audit_hook_may_wait_and_keep_its_arguments(tmp_path: Path) -> None:
-    run_guest(tmp_path, SLOW_HOOK)
-    assert names(tmp_path) == ["finalizer in the parent"]
-
-
-BUSY_PROGRAM = """
-import os, resource, signal, sys, threading
-from super_node.raft.worker.child import fork_result
-
-def report(text):
-    if os.getpid() != parent:
-        os.makedirs(f"{sys.argv[1]}/{text}", exist_ok=True)
-
-def work():
-    fd = os.open(f"{sys.argv[1]}/file", os.O_RDWR | os.O_CREAT)
-    signal.pthread_sigmask(signal.SIG_BLOCK, [])  # runs the handlers of pending signals
-    sys.audit("work")
-    return os.pread(fd, 100, 0) or b"untouched"
-
-def fork_beside_a_pending_signal():
-    try:
-        signal.pthread_kill(threading.get_ident(), signal.SIGUSR1)  # the main thread is not woken for it
-        child = fork_result(work, nice=0, timeout_s=20)
-        print(child.wait().message, child.result)
-    finally:
-        done.release()
-
-parent = os.getpid()
-audit_log = os.open(os.devnull, os.O_WRONLY)
-sys.addaudithook(lambda event, _: event == "work" and os.write(audit_log, b"audit"))
-signal.signal(signal.SIGUSR1, lambda *_: report("handler"))
-threading.settrace(lambda *_: report("tracer"))
-sys.monitoring.use_tool_id(3, "monitor")
-sys.monitoring.register_callback(3, sys.monitoring.events.PY_START, lambda *_: report("monitor"))
-sys.monitoring.set_events(3, sys.monitoring.events.PY_START)
-resource.setrlimit(resource.RLIMIT_NOFILE, (audit_log + 3, audit_log + 3))  # only the pipe fits
-
-done = threading.Lock()
-done.acquire()
-threading.Timer(0.2, fork_beside_a_pending_signal).start()
-done.acquire()
-"""
-
-
-def test_handlers_tracers_and_audit_logs_do_not_reach_the_child(tmp_path: Path) -> None:
-    command = [sys.executable, "-c", BUSY_PROGRAM, str(tmp_path)]
-    done = subprocess.run(command, cwd=ROOT, capture_output=True, check=False, timeout=100, text=True)
-    assert (done.stdout, done.stderr, names(tmp_path)) == (" b'untouched'\n", "", ["file"])
+    assert (done.stdout, done.stderr) == ("DONE [] False set()\nKILLED\n", "")
 
 
 @pytest.mark.parametrize("is_stuck", [True, False])
@@ -414,7 +322,7 @@ def test_only_a_child_that_waits_for_a_lock_is_killed(
 def test_a_child_removes_its_large_file_when_the_disk_is_full(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """Removing a large file starts a thread, although the child has skipped Python's hooks after a fork."""
+    """Removing a large file starts a thread in the child."""
     monkeypatch.setattr("super_node.raft.storage.disk.LARGE_FILE_BYTES", 1000)
     store = SnapshotStore.open(tmp_path, "test", disk=FullDisk(errno.ENOSPC))
     children.append(take_snapshot(filled(), store, b""))

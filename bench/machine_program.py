@@ -206,7 +206,7 @@ class SuperNode(System):
         self._caller.propose(command).add_done_callback(lambda done: on_outcome(not done.exception()))
 
     async def write_in_task(self, command: Any) -> None:
-        await asyncio.wrap_future(self._caller.propose(command))
+        await self._caller.propose(command)
 
     def watch(self, key: int, seen: Any) -> Any:
         return self._caller.watch(key, seen=seen)

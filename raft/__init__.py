@@ -14,6 +14,7 @@ if "." not in __name__ and sys.platform != "linux":
     raise ImportError(f"{__name__} requires Linux, but this system is {sys.platform}", name=__name__)
 
 __all__ = [
+    "CallFuture",
     "CommandError",
     "ConfigError",
     "IndeterminateError",
@@ -31,6 +32,7 @@ __all__ = [
 ]
 
 _MODULES = {
+    "CallFuture": ".calls.future",
     "CommandError": ".state_machine",
     "ConfigError": ".settings",
     "IndeterminateError": ".state_machine",
@@ -48,6 +50,7 @@ _MODULES = {
 }
 
 if TYPE_CHECKING:
+    from .calls.future import CallFuture
     from .client.handle import RaftClient
     from .metrics import RaftCollector
     from .node import RaftNode, raft_node_worker

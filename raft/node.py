@@ -37,7 +37,6 @@ import os
 import random
 import time
 from collections.abc import Callable, Iterable, Sequence
-from concurrent.futures import Future
 from functools import partial
 from threading import get_ident
 from types import GenericAlias
@@ -50,6 +49,7 @@ from .application.application import Application
 from .application.meter import SAMPLE_INTERVAL_S, RaftMeter
 from .application.request import NEVER, Request
 from .calls.client_messages import NodeReport
+from .calls.future import CallFuture
 from .calls.requests import REMOVE, TRANSFER
 from .core.messages import AppendEntries, Entry, RequestVote
 from .core.state import Role
@@ -147,7 +147,7 @@ class RaftNode[Command = Any, Question = Any, Result = Any, Answer = Any](NodeMe
 
     # --- the calls of a program with its own machine: see raft/adapter/ --------------------------------
 
-    def propose(self, command: Command, *, timeout: float = 5.0) -> Future[Result]:
+    def propose(self, command: Command, *, timeout: float = 5.0) -> CallFuture[Result]:
         """Have every node apply the command once, and return a future of the result. Any thread.
 
         The result arrives once a majority has the command on disk, and the leader has applied it. This node's
@@ -160,14 +160,14 @@ class RaftNode[Command = Any, Question = Any, Result = Any, Answer = Any](NodeMe
         Raises RuntimeError before start()."""
         return self._require_adapter().calls.propose(command, timeout)
 
-    def query(self, question: Question, *, timeout: float = 5.0) -> Future[Answer]:
+    def query(self, question: Question, *, timeout: float = 5.0) -> CallFuture[Answer]:
         """Ask this node's machine, and return a future of the result. Any thread.
 
         The machine has applied every command whose result any node had before this call (linearizability).
         The errors are those of propose(), except IndeterminateError."""
         return self._require_adapter().calls.query(question, timeout)
 
-    def watch(self, question: Question, *, seen: object, timeout: float = 60.0) -> Future[Answer]:
+    def watch(self, question: Question, *, seen: object, timeout: float = 60.0) -> CallFuture[Answer]:
         """Return a future of the query's result, which ends once that result differs from `seen`. Any thread.
 
         After `timeout` seconds, the future ends with the unchanged result. The result is never older than one
@@ -175,19 +175,21 @@ class RaftNode[Command = Any, Question = Any, Result = Any, Answer = Any](NodeMe
         those of query(): NotAppliedError means that no majority was reached during the whole time."""
         return self._require_adapter().calls.watch(question, seen, timeout)
 
-    def add_member(self, node_id: int, host: str, raft_port: int, *, timeout: float = 5.0) -> Future[None]:
+    def add_member(
+        self, node_id: int, host: str, raft_port: int, *, timeout: float = 5.0
+    ) -> CallFuture[None]:
         """Add a node, which starts with an empty data directory and votes once it has caught up. Any thread.
 
         The future ends when the change is committed. If the leader refuses, NotAppliedError says why."""
         return self._require_adapter().calls.add_member(node_id, host, raft_port, timeout)
 
-    def remove_member(self, node_id: int, *, timeout: float = 5.0) -> Future[None]:
+    def remove_member(self, node_id: int, *, timeout: float = 5.0) -> CallFuture[None]:
         """Remove a node, which may be the leader or this node. Any thread.
 
         The future ends when the change is committed. If the leader refuses, NotAppliedError says why."""
         return self._require_adapter().calls.ask_leader(REMOVE, node_id, timeout)
 
-    def transfer_leadership(self, node_id: int | None = None, *, timeout: float = 5.0) -> Future[None]:
+    def transfer_leadership(self, node_id: int | None = None, *, timeout: float = 5.0) -> CallFuture[None]:
         """Make that node the leader, or by default the most up-to-date other voter. Any thread.
 
         The future ends when the leader has changed, or at once if that node leads already. If the transfer

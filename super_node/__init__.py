@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING
 if TYPE_CHECKING:
     from super_node.cli.main import main
     from super_node.node import RaftNode
+    from super_node.raft.calls.future import CallFuture
     from super_node.raft.client.handle import RaftClient
     from super_node.raft.metrics import RaftCollector
     from super_node.raft.node import raft_node_worker
@@ -28,6 +29,7 @@ if TYPE_CHECKING:
     from super_node.status.node_status import NodeStatus
 
 __all__ = [
+    "CallFuture",
     "CommandError",
     "ConfigError",
     "IndeterminateError",
@@ -46,6 +48,7 @@ __all__ = [
 ]
 
 _MODULES = {
+    "CallFuture": "raft.calls.future",
     "CommandError": "raft.state_machine",
     "ConfigError": "raft.settings",
     "IndeterminateError": "raft.state_machine",

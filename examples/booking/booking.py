@@ -5,7 +5,6 @@ uvicorn booking:app --workers 4    # http://127.0.0.1:8000/docs shows the API
 """
 
 import sys
-from asyncio import wrap_future
 from dataclasses import dataclass, field
 from datetime import UTC, date, datetime
 from decimal import Decimal
@@ -79,12 +78,12 @@ client = RaftClient(machine=Hotel)  # each worker connects at its first request
 
 @app.post("/bookings")
 async def book(command: Book) -> Booking:
-    return await wrap_future(client.propose(command))
+    return await client.propose(command)
 
 
 @app.get("/free-rooms/{night}")
 async def free_rooms(night: date) -> list[Room]:
-    return await wrap_future(client.query(night))
+    return await client.query(night)
 
 
 @app.exception_handler(TakenError)

@@ -7,7 +7,6 @@ the Raft loop. A client passes them to its own thread, which sends them to the l
 from __future__ import annotations
 
 from collections.abc import Callable
-from concurrent.futures import Future
 from os import getpid
 from threading import get_ident
 from typing import Any, Final
@@ -99,7 +98,7 @@ class Calls:
         self._queue = submit
         self._wakeups = Wakeups(wake)
         self._is_local = is_local  # questions stay in this process
-        self._pending: dict[Call, CallFuture] = {}
+        self._pending: dict[Call, CallFuture[Any]] = {}
         self._pid = 0  # the id of the process that executes the calls; 0 until open()
         self._closed_because = ""
 
@@ -125,20 +124,20 @@ class Calls:
 
     # --- beginning ------------------------------------------------------------------------------------
 
-    def propose(self, command: object, timeout_s: float) -> Future[Any]:
+    def propose(self, command: object, timeout_s: float) -> CallFuture[Any]:
         _refuse_inside_machine()
         call = Call([APPLY, self._encode(command, COMMAND)], True, self)
         if self._codec.has_types:
             call.protocol = TYPED_PROTOCOL
         return self._submit(call, timeout_s)
 
-    def query(self, question: object, timeout_s: float) -> Future[Any]:
+    def query(self, question: object, timeout_s: float) -> CallFuture[Any]:
         return self._submit(Call([QUERY, self._encode(question, QUESTION)], False, self), timeout_s)
 
-    def watch(self, question: object, seen: object, timeout_s: float) -> Future[Any]:
+    def watch(self, question: object, seen: object, timeout_s: float) -> CallFuture[Any]:
         return self._submit(Watch(self._encode(question, QUESTION), b"", seen, self), timeout_s)
 
-    def add_member(self, node_id: int, host: str, raft_port: int, timeout_s: float) -> Future[Any]:
+    def add_member(self, node_id: int, host: str, raft_port: int, timeout_s: float) -> CallFuture[Any]:
         if host.count(":") == 1:  # host:port; an IPv6 address has at least two colons
             raise ValueError(f"host must be a host name or an IP address without a port, got {host!r}")
         fields = {"id": node_id, "host": host, "raft_port": raft_port}
@@ -148,7 +147,7 @@ class Calls:
             raise ValueError(f"node {node_id} cannot be at {host!r}, port {raft_port}: {error}") from None
         return self.ask_leader(ADD, fields, timeout_s)
 
-    def ask_leader(self, name: bytes, argument: object, timeout_s: float) -> Future[Any]:
+    def ask_leader(self, name: bytes, argument: object, timeout_s: float) -> CallFuture[Any]:
         """Send ADD, REMOVE or TRANSFER to the leader, and return a future of the result."""
         _refuse_inside_machine()
         call = Call([name, plain.encode(argument, "node_id", self._max_bytes)], True, self)
@@ -162,7 +161,7 @@ class Calls:
         except plain.TooLargeError as error:
             raise ValueError(f"the {error}: split it, or raise limits.max_request_bytes") from None
 
-    def _submit(self, call: Call, timeout_s: float) -> Future[Any]:
+    def _submit(self, call: Call, timeout_s: float) -> CallFuture[Any]:
         if not self._pid:
             raise RuntimeError(f"{self._owner} is not running: call start() first")
         if getpid() != self._pid:
@@ -177,12 +176,12 @@ class Calls:
                 "raise limits.max_pending_requests"
             )
 
-        future = CallFuture(self._pid, self._wakeups)
+        future: CallFuture[Any] = CallFuture(self._pid, self._wakeups)
         call.own_deadline = self._clock.monotonic_ms() + timeout_s * 1000
         self._begin(call, future)
         return future
 
-    def _begin(self, call: Call, future: CallFuture) -> None:
+    def _begin(self, call: Call, future: CallFuture[Any]) -> None:
         self._pending[call] = future
         if self._closed_because or not self._queue(call):
             reason = self._closed_because or "is stopping or blocked"
@@ -211,7 +210,7 @@ class Calls:
         else:
             future.set_result(result)
 
-    def _finish_watch(self, watch: Watch, future: CallFuture, reply: bytes, result: object) -> None:
+    def _finish_watch(self, watch: Watch, future: CallFuture[Any], reply: bytes, result: object) -> None:
         """End the watch if the result differs from `seen`. Otherwise wait for a reply that differs."""
         try:
             is_unchanged = bool(result == watch.seen)

@@ -10,20 +10,19 @@ import logging
 import threading
 from _thread import RLock
 from collections import deque
-from collections.abc import Callable
+from collections.abc import Callable, Generator
 from concurrent.futures import Future, InvalidStateError
 from concurrent.futures._base import FINISHED, PENDING
 from contextlib import suppress
 from os import getpid
 from threading import current_thread, main_thread
 from time import monotonic
-from types import FunctionType
 from typing import TYPE_CHECKING, Any
 
 from ..system.threads import CLIENT, DISK_WATCH, WORKER
 
 if TYPE_CHECKING:
-    from asyncio import AbstractEventLoop
+    import asyncio
 
 log = logging.getLogger(__name__)
 
@@ -32,39 +31,44 @@ SLOW_TURN_S = 0.002  # below the interval at which a busy thread has to give up 
 Callback = Callable[[Future[Any]], object]
 
 
-class _LoopCallbacks:
-    """The callbacks of asyncio.wrap_future for one event loop, which that loop runs in batches.
+class _AwaitingTasks:
+    """Resumes the tasks of one event loop in batches, so that many results wake the loop only once.
 
-    On any other thread, each of them would wake the loop with a system call, and lose the GIL to it."""
+    Each wake-up from another thread costs a system call, and loses the GIL to the loop."""
 
-    def __init__(self, loop: AbstractEventLoop) -> None:
+    def __init__(self, loop: asyncio.AbstractEventLoop) -> None:
         self.loop = loop
-        self._due: deque[tuple[Callback, CallFuture]] = deque()
+        self._due: deque[asyncio.Future[None]] = deque()
         self._is_scheduled = False
 
-    def add(self, callback: Callback, future: CallFuture) -> None:
-        self._due.append((callback, future))
+    def resume(self, waiter: asyncio.Future[None]) -> None:
+        """Have the loop resume the task that awaits `waiter`. Any thread."""
+        self._due.append(waiter)
         if not self._is_scheduled:
             self._is_scheduled = True
             with suppress(RuntimeError):  # the loop is closed, so nothing awaits the result
-                self.loop.call_soon_threadsafe(self._run)
+                self.loop.call_soon_threadsafe(self._resume_due)
 
-    def _run(self) -> None:
+    def _resume_due(self) -> None:
         self._is_scheduled = False
-        for _ in range(len(self._due)):
-            callback, future = self._due.popleft()
-            _call_back(callback, future)
+        while self._due:
+            waiter = self._due.popleft()
+            if not waiter.cancelled():
+                waiter.set_result(None)
 
 
-def _event_loop_of(callback: Any) -> AbstractEventLoop | None:
-    """Return the loop to which a callback of asyncio.wrap_future passes the result, or else None."""
-    if type(callback) is not FunctionType or callback.__module__ != "asyncio.futures":
-        return None
-    names = callback.__code__.co_freevars
-    if callback.__closure__ is None or "dest_loop" not in names:
-        return None
-    loop: AbstractEventLoop | None = callback.__closure__[names.index("dest_loop")].cell_contents
-    return loop
+_this_thread = threading.local()
+
+
+def _tasks_of_running_loop() -> _AwaitingTasks:
+    import asyncio  # a program without asyncio does not pay for loading it
+
+    loop = asyncio.get_running_loop()
+    tasks: _AwaitingTasks | None = getattr(_this_thread, "tasks", None)
+    if tasks is None or tasks.loop is not loop:
+        tasks = _AwaitingTasks(loop)
+        _this_thread.tasks = tasks
+    return tasks
 
 
 class Wakeups:
@@ -85,7 +89,6 @@ class Wakeups:
         self._woken_s = 0.0  # when the last one was released
         self._lock = RLock()  # for these three; reentrant, because a finalizer may make a call
         self._has_calls = False  # the owner has not been woken for a queued call
-        self._loop_callbacks: _LoopCallbacks | None = None  # for the latest loop; most programs have one
 
     def call_queued(self) -> None:
         """Wake the owner, now or when the callers in line have resumed."""
@@ -126,29 +129,25 @@ class Wakeups:
                 lock.release()
                 count -= 1
 
-    def call_on_loop(self, loop: AbstractEventLoop, callback: Callback, future: CallFuture) -> None:
-        """Have the event loop run callback(future)."""
-        callbacks = self._loop_callbacks
-        if callbacks is None or callbacks.loop is not loop:
-            callbacks = _LoopCallbacks(loop)
-            self._loop_callbacks = callbacks
-        callbacks.add(callback, future)
 
+class CallFuture[T](Future[T]):
+    """The future of a call: a `concurrent.futures.Future` that an asyncio task can also await.
 
-class CallFuture(Future[Any]):
-    """A future that cannot be cancelled, and that refuses to block the thread which has to complete it.
+    It cannot be cancelled, because the command may be in the log already. Cancelling a task that awaits it
+    ends only that task's wait. `asyncio.wait` accepts only asyncio's own futures, which
+    `asyncio.ensure_future` returns."""
 
-    Future's own Condition costs more than the rest of a call. So this class replaces every method that waits
-    for it or notifies it. concurrent.futures.wait() and as_completed() use `_condition` only as a lock, under
-    which they read `_state` and change `_waiters`.
-
-    The callers' own methods take no lock, because KeyboardInterrupt can leave one locked, which would block
-    the owner forever. The thread that removes an item from `_sleepers` or `_callbacks` must handle it."""
+    # Future's own Condition costs more than the rest of a call. So this class replaces every method that
+    # waits for it or notifies it. concurrent.futures.wait() and as_completed() use `_condition` only as a
+    # lock, under which they read `_state` and change `_waiters`.
+    #
+    # The callers' own methods take no lock, because KeyboardInterrupt can leave one locked, which would block
+    # the owner forever. The thread that removes an item from `_sleepers` or `_callbacks` must handle it.
 
     def __init__(self, pid: int, wakeups: Wakeups) -> None:
         self._condition = RLock()  # type: ignore[assignment]
         self._state = PENDING
-        self._result = None
+        self._result: Any = None
         self._exception = None
         self._waiters = []
         self._callbacks: list[Callback] = []
@@ -156,8 +155,19 @@ class CallFuture(Future[Any]):
         self._pid = pid  # the process that completes it
         self._wakeups = wakeups
 
+    def __await__(self) -> Generator[Any, None, T]:
+        if self._state is not FINISHED:
+            self._refuse_in_child()
+            tasks = _tasks_of_running_loop()
+            waiter = tasks.loop.create_future()
+            self.add_done_callback(lambda _: tasks.resume(waiter))
+            yield from waiter
+        try:
+            return self.result()
+        finally:
+            del self  # as in result()
+
     def cancel(self) -> bool:
-        """Return False, because the command may be in the log already."""
         return False
 
     def cancelled(self) -> bool:
@@ -166,11 +176,11 @@ class CallFuture(Future[Any]):
     def done(self) -> bool:
         return self._state is FINISHED
 
-    def result(self, timeout: float | None = None) -> Any:
+    def result(self, timeout: float | None = None) -> T:
         if self._state is not FINISHED:
             self._wait(timeout)
         if self._exception is None:
-            return self._result
+            return self._result  # type: ignore[no-any-return]
         try:
             raise self._exception
         finally:
@@ -181,7 +191,7 @@ class CallFuture(Future[Any]):
             self._wait(timeout)
         return self._exception
 
-    def add_done_callback(self, fn: Callback) -> None:
+    def add_done_callback(self, fn: Callable[[Future[T]], object]) -> None:
         if self._state is not FINISHED:
             self._callbacks.append(fn)
             if self._state is not FINISHED:
@@ -192,7 +202,7 @@ class CallFuture(Future[Any]):
                 return
         _call_back(fn, self)
 
-    def set_result(self, result: Any) -> None:
+    def set_result(self, result: T) -> None:
         self._finish(result, None)
 
     def set_exception(self, exception: BaseException | None) -> None:
@@ -224,11 +234,7 @@ class CallFuture(Future[Any]):
                 callback = self._callbacks.pop(0)
             except IndexError:
                 break
-            loop = _event_loop_of(callback)
-            if loop is None:
-                _call_back(callback, self)
-            else:
-                self._wakeups.call_on_loop(loop, callback, self)
+            _call_back(callback, self)
 
     def _wait(self, timeout: float | None) -> None:
         """Return once the future has ended. Raise TimeoutError after `timeout` seconds."""
@@ -249,12 +255,15 @@ class CallFuture(Future[Any]):
         if self._state is not FINISHED:
             raise TimeoutError
 
-    def _refuse_endless_wait(self, thread: threading.Thread) -> None:
-        """Raise RuntimeError in a forked child, and on a thread that would wait for itself."""
+    def _refuse_in_child(self) -> None:
         if self._pid != getpid():
             raise RuntimeError(
                 "this call was made before the fork, so only the parent process gets its result"
             )
+
+    def _refuse_endless_wait(self, thread: threading.Thread) -> None:
+        """Raise RuntimeError in a forked child, and on a thread that would wait for itself."""
+        self._refuse_in_child()
         if thread.name in (WORKER, DISK_WATCH, CLIENT):
             raise RuntimeError(
                 "cannot wait for a result inside a StateMachine's method, on_leadership or a future's "

@@ -7,11 +7,11 @@ the dispatcher (dispatcher.py), which sends it to the leader, and again after a 
 from __future__ import annotations
 
 import weakref
-from concurrent.futures import Future
 from os import getpid
 from typing import Any, Self
 
 from ..calls.calls import Calls
+from ..calls.future import CallFuture
 from ..calls.requests import REMOVE, TRANSFER
 from ..settings import Settings, load_settings
 from ..state_machine import Machine, StateMachine
@@ -47,27 +47,29 @@ class RaftClient[Command = Any, Question = Any, Result = Any, Answer = Any]:
         self._connections: Connections | None = None
         self._is_closed = False
 
-    def propose(self, command: Command, *, timeout: float = 5.0) -> Future[Result]:
+    def propose(self, command: Command, *, timeout: float = 5.0) -> CallFuture[Result]:
         """Have every node apply the command once, and return a future of the result: see RaftNode.propose."""
         return self._calls().propose(command, timeout)
 
-    def query(self, question: Question, *, timeout: float = 5.0) -> Future[Answer]:
+    def query(self, question: Question, *, timeout: float = 5.0) -> CallFuture[Answer]:
         """Return a future of the machine's result, which may have up to 8 MiB: see RaftNode.query."""
         return self._calls().query(question, timeout)
 
-    def watch(self, question: Question, *, seen: object, timeout: float = 60.0) -> Future[Answer]:
+    def watch(self, question: Question, *, seen: object, timeout: float = 60.0) -> CallFuture[Answer]:
         """Return a future that ends once the query's result differs from `seen`: see RaftNode.watch."""
         return self._calls().watch(question, seen, timeout)
 
-    def add_member(self, node_id: int, host: str, raft_port: int, *, timeout: float = 5.0) -> Future[None]:
+    def add_member(
+        self, node_id: int, host: str, raft_port: int, *, timeout: float = 5.0
+    ) -> CallFuture[None]:
         """Add a node: see RaftNode.add_member."""
         return self._calls().add_member(node_id, host, raft_port, timeout)
 
-    def remove_member(self, node_id: int, *, timeout: float = 5.0) -> Future[None]:
+    def remove_member(self, node_id: int, *, timeout: float = 5.0) -> CallFuture[None]:
         """Remove a node: see RaftNode.remove_member."""
         return self._calls().ask_leader(REMOVE, node_id, timeout)
 
-    def transfer_leadership(self, node_id: int | None = None, *, timeout: float = 5.0) -> Future[None]:
+    def transfer_leadership(self, node_id: int | None = None, *, timeout: float = 5.0) -> CallFuture[None]:
         """Move the leadership: see RaftNode.transfer_leadership."""
         return self._calls().ask_leader(TRANSFER, node_id, timeout)
 

@@ -29,13 +29,20 @@ import random
 import sys
 import threading
 import time
-from concurrent.futures import Future
 from functools import partial
 from typing import Any
 
 import hiredis
 
-from super_node import IndeterminateError, NotAppliedError, RaftClient, RaftNode, StateMachine, load_settings
+from super_node import (
+    CallFuture,
+    IndeterminateError,
+    NotAppliedError,
+    RaftClient,
+    RaftNode,
+    StateMachine,
+    load_settings,
+)
 
 log = logging.getLogger("program")
 
@@ -124,7 +131,7 @@ class Store(StateMachine):
 # --- commands ---------------------------------------------------------------------------------------------
 
 
-def begin_call(caller: RaftNode | RaftClient, words: list[str]) -> tuple[Future[Any], float]:
+def begin_call(caller: RaftNode | RaftClient, words: list[str]) -> tuple[CallFuture[Any], float]:
     """Make the call for a command of the machine. Return its future and its timeout."""
     if words[0] in ("GET", "APPLIED", "ROWS"):
         return caller.query(words, timeout=TIMEOUT_S), TIMEOUT_S
@@ -170,11 +177,11 @@ async def execute_raft(node: RaftNode, name: str, arguments: list[str]) -> Any:
     return "OK"
 
 
-async def result_of(future: Future[Any], timeout_s: float = TIMEOUT_S) -> Any:
+async def result_of(future: CallFuture[Any], timeout_s: float = TIMEOUT_S) -> Any:
     """Wait for the future, and log an error if it outlasts its timeout.
 
     It counts steps instead of reading the clock, so that a SIGSTOP costs only one step."""
-    waiting = asyncio.wrap_future(future)
+    waiting = asyncio.ensure_future(future)
     for _ in range(int((timeout_s + GRACE_S) / STEP_S)):
         await asyncio.wait([waiting], timeout=STEP_S)
         if waiting.done():

@@ -62,13 +62,13 @@ def test_futures_work_with_asyncio_and_as_completed(nodes: Nodes) -> None:
     async def main() -> list[int]:
         cancelled = asyncio.wrap_future(node.propose("a", timeout=PATIENT_S))
         cancelled.cancel()
-        return await asyncio.gather(
-            *(asyncio.wrap_future(node.propose(n, timeout=PATIENT_S)) for n in (1, 2))
-        )
+        assert await node.propose("b", timeout=PATIENT_S) == 2
+        client = nodes.client()
+        return await asyncio.gather(*(client.propose(n, timeout=PATIENT_S) for n in (1, 2)))
 
-    assert asyncio.run(main()) == [2, 3]
+    assert asyncio.run(main()) == [3, 4]
     futures = [node.propose(number, timeout=PATIENT_S) for number in range(3)]
-    assert sorted(future.result() for future in as_completed(futures)) == [4, 5, 6]
+    assert sorted(future.result() for future in as_completed(futures)) == [5, 6, 7]
 
 
 def test_a_deposed_leader_gets_its_own_writes_applied_once(nodes: Nodes) -> None:

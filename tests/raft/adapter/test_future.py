@@ -8,9 +8,11 @@ import os
 import threading
 import weakref
 from collections import deque
+from collections.abc import Awaitable, Callable
 from concurrent.futures import FIRST_EXCEPTION, InvalidStateError, ThreadPoolExecutor, as_completed, wait
-from contextlib import closing, suppress
+from contextlib import suppress
 from queue import SimpleQueue
+from typing import Any
 from unittest.mock import patch
 
 import pytest
@@ -19,7 +21,7 @@ from super_node.raft.calls import future as future_module
 from super_node.raft.calls.future import SLOW_TURN_S, CallFuture, Wakeups
 
 
-def new_future() -> CallFuture:
+def new_future() -> CallFuture[Any]:
     return CallFuture(os.getpid(), Wakeups(lambda: None))
 
 
@@ -34,16 +36,36 @@ def test_it_works_with_wait_and_as_completed() -> None:
     assert isinstance(failing.exception(), KeyError) and pending.result() == 1
 
 
-def test_it_works_with_asyncio_and_cannot_be_cancelled() -> None:
+@pytest.mark.parametrize("wrap", [lambda future: future, asyncio.wrap_future], ids=["await", "wrap_future"])
+def test_it_works_with_asyncio_and_cannot_be_cancelled(
+    wrap: Callable[[CallFuture[int]], Awaitable[int]], caplog: pytest.LogCaptureFixture
+) -> None:
     future = new_future()
 
-    async def main() -> object:
+    async def main() -> None:
         with pytest.raises(TimeoutError):
-            await asyncio.wait_for(asyncio.wrap_future(future), 0.001)
-        threading.Timer(0.01, future.set_result, [1]).start()
-        return await asyncio.wrap_future(future)
+            await asyncio.wait_for(wrap(future), 0.001)
+        with pytest.raises(TimeoutError):
+            async with asyncio.timeout(0.001):
+                await wrap(future)
 
-    assert asyncio.run(main()) == 1
+        cancelled, *others = [asyncio.ensure_future(wrap(future)) for _ in range(3)]
+        await asyncio.sleep(0)
+        cancelled.cancel()
+        threading.Thread(target=future.set_result, args=[1]).start()
+        assert await asyncio.gather(*others) == [1, 1] and cancelled.cancelled()
+        assert await wrap(future) == 1
+
+    asyncio.run(main())
+    assert not future.cancelled() and not caplog.records
+
+
+def test_a_forked_child_cannot_await_its_parents_call() -> None:
+    async def main() -> None:
+        await CallFuture(os.getppid(), Wakeups(lambda: None))
+
+    with pytest.raises(RuntimeError, match="before the fork"):
+        asyncio.run(main())
 
 
 @pytest.mark.parametrize("error", [SystemExit(0), asyncio.CancelledError()], ids=repr)
@@ -154,7 +176,7 @@ def test_the_owner_never_waits_for_the_main_thread() -> None:
 
 
 def test_no_wakeup_is_lost_among_threads_whose_waits_time_out() -> None:
-    queued: deque[CallFuture] = deque()
+    queued: deque[CallFuture[int]] = deque()
     wakes: SimpleQueue[bool] = SimpleQueue()
     wakeups = Wakeups(lambda: wakes.put(True))
 
@@ -187,8 +209,7 @@ def test_all_threads_that_wait_get_the_result() -> None:
 
 
 def test_an_event_loop_is_woken_once_for_many_results() -> None:
-    wakeups = Wakeups(lambda: None)
-    futures = [CallFuture(os.getpid(), wakeups) for _ in range(10)]
+    futures = [new_future() for _ in range(10)]
 
     def finish() -> None:
         futures[0].set_exception(KeyError())
@@ -197,12 +218,13 @@ def test_an_event_loop_is_woken_once_for_many_results() -> None:
 
     async def main() -> None:
         loop = asyncio.get_running_loop()
-        wrapped = [asyncio.wrap_future(future) for future in futures]
+        gathered = asyncio.gather(*futures, return_exceptions=True)
+        await asyncio.sleep(0)
         with patch.object(loop, "call_soon_threadsafe", wraps=loop.call_soon_threadsafe) as wake:
             thread = threading.Thread(target=finish)
             thread.start()
             thread.join()
-        error, *results = await asyncio.gather(*wrapped, return_exceptions=True)
+        error, *results = await gathered
         assert wake.call_count == 1 and isinstance(error, KeyError) and results == list(range(9))
 
     asyncio.run(main())
@@ -211,18 +233,18 @@ def test_an_event_loop_is_woken_once_for_many_results() -> None:
 def test_each_event_loop_gets_its_results_and_a_closed_one_is_skipped(
     caplog: pytest.LogCaptureFixture,
 ) -> None:
-    wakeups = Wakeups(lambda: None)
-    closed = asyncio.new_event_loop()
-    with closing(asyncio.new_event_loop()) as first, closing(asyncio.new_event_loop()) as second:
-        loops = [first, closed, second, first]
-        futures = [CallFuture(os.getpid(), wakeups) for _ in loops]
-        wrapped = [
-            asyncio.wrap_future(future, loop=loop) for future, loop in zip(futures, loops, strict=True)
-        ]
-        closed.close()
+    with asyncio.Runner() as first, asyncio.Runner() as second:
+        with asyncio.Runner() as closed:
+            loops = [runner.get_loop() for runner in (first, closed, second, first)]
+            futures = [new_future() for _ in loops]
+            tasks = []
+            for future, loop in zip(futures, loops, strict=True):
+                tasks.append(asyncio.ensure_future(future, loop=loop))
+                loop.run_until_complete(asyncio.sleep(0))
+
         for number, future in enumerate(futures):
             future.set_result(number)
-        assert [loops[number].run_until_complete(wrapped[number]) for number in (2, 3, 0)] == [2, 3, 0]
+        assert [loops[number].run_until_complete(tasks[number]) for number in (2, 3, 0)] == [2, 3, 0]
     assert not caplog.records
 
 

@@ -6,7 +6,6 @@ has too, so that the two can be compared. Each line on the standard input starts
 
 from __future__ import annotations
 
-import gc
 import json
 import os
 import queue
@@ -126,7 +125,7 @@ class Projection:
 
 def main(uri: str, count: int) -> None:
     """Print the µs of each round."""
-    gc.set_threshold(*import_module("super_node.cli.node").COLLECTOR)
+    import_module("super_node.raft.system.collector").postpone_full_collections()
     probed, reporting = Fleet(count, probed=True), Fleet(count, probed=False)
     projection = Projection(probed, uri)
     for _ in range(WARM_UP):

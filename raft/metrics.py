@@ -1,13 +1,12 @@
 """RaftCollector exports the metrics of a program's nodes through prometheus_client.
 
-That package is optional, so this module imports it only when a collector is used. METRICS describes every
-metric. A metric that etcd also has carries etcd's name.
+That package is slow to import, so this module imports it only when a collector is used. METRICS describes
+every metric. A metric that etcd also has carries etcd's name.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
-from importlib import import_module
 from itertools import accumulate
 from typing import TYPE_CHECKING, Any, NamedTuple
 
@@ -74,20 +73,9 @@ class RaftCollector:
     """A Prometheus collector for one or more nodes: `REGISTRY.register(RaftCollector(node))`.
 
     Pass all nodes of a process to one collector, because a registry accepts each metric only once. The label
-    `node` has the node's id. A scrape never waits for a node, and works in every state of the node.
-
-    Raises ImportError if prometheus_client is not installed."""
+    `node` has the node's id. A scrape never waits for a node, and works in every state of the node."""
 
     def __init__(self, node: RaftNode, *more_nodes: RaftNode) -> None:
-        try:
-            import_module("prometheus_client")
-        except ImportError as error:
-            raise ImportError(
-                "RaftCollector requires the package prometheus_client: run `pip install prometheus-client`, "
-                "or install super-raft with its extra `metrics`",
-                name="prometheus_client",
-            ) from error
-
         self._nodes = (node, *more_nodes)
         for given in self._nodes:
             if not isinstance(given, RaftNode):

@@ -333,6 +333,8 @@ class RaftNode[Command = Any, Question = Any, Result = Any, Answer = Any](NodeMe
         state = self._life.state
         if state is not NodeState.RUNNING:
             status = replace(status, state=state.value)
+        elif obstacle := loop.obstacle():
+            status = replace(status, obstacle=obstacle)
         return status if self._takes_part(status) else without_leader(status)
 
     def _takes_part(self, published: NodeStatus) -> bool:

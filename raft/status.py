@@ -31,6 +31,28 @@ class NodeState(StrEnum):
     FAILED = "failed"
 
 
+class Obstacle(StrEnum):
+    """What keeps a node from serving calls, besides what the other fields of NodeStatus show."""
+
+    DISK_FULL = "disk_full"
+    DISK_STALLED = "disk_stalled"
+    BLOCKED = "blocked"
+    HUNG = "hung"
+    LEADER_SILENT = "leader_silent"
+    BEHIND = "behind"
+
+
+# The end of a sentence about a node with this obstacle.
+_OBSTACLES: dict[str, str] = {
+    Obstacle.DISK_FULL: "cannot store writes, because a disk is full",
+    Obstacle.DISK_STALLED: "is waiting for its disk",
+    Obstacle.BLOCKED: "is blocked by a slow command or callback",
+    Obstacle.HUNG: "hangs in a command or a callback",
+    Obstacle.LEADER_SILENT: "has lost contact with its leader",
+    Obstacle.BEHIND: "is catching up",
+}
+
+
 class Heard[Metrics: Figures = Figures](msgspec.Struct, frozen=True):
     """The metrics from a peer's latest pong, which is its reply to a ping."""
 
@@ -79,6 +101,7 @@ class NodeStatus(msgspec.Struct, frozen=True, kw_only=True):
     refusal: str = ""  # why the other nodes permanently reject this node, and the fix; normally empty
     last_digest_index: int = 0  # the last index at which a majority had the same hash of the state
     disputed: bool = False  # a voter's state differs, and no majority agrees with this node's yet
+    obstacle: str = ""  # the value of an Obstacle; normally empty
     rules: int = (
         FIRST_RULES  # the rules version: the version of the state machine's behavior that members apply
     )
@@ -106,6 +129,11 @@ class NodeStatus(msgspec.Struct, frozen=True, kw_only=True):
     timing: Timing = Timing()
     figures: Figures = Figures()  # this node's metrics
     heard: tuple[Heard, ...] = ()  # the latest pong of each peer that has ever replied to a ping
+
+    @property
+    def ready(self) -> bool:
+        """Whether a call through this node can succeed now."""
+        return describe_unready(self) is None
 
     @property
     def is_paused(self) -> bool:
@@ -146,6 +174,30 @@ def without_leader(status: NodeStatus) -> NodeStatus:
     """Return the status of a node that takes no part in its cluster now, given its last published status."""
     role = status.role if status.role in ("learner", "removed") else "follower"
     return msgspec.structs.replace(status, role=role, leader_id=None, has_quorum=False, match=())
+
+
+def describe_unready(status: NodeStatus) -> str | None:
+    """Return the end of a sentence on why a call through this node cannot succeed now, or None if it can."""
+    if status.state != NodeState.RUNNING:
+        return f"is not running: its state is {status.state}"
+    if status.refusal:
+        return f"is rejected: {status.refusal}"
+    if status.role == "removed":
+        return "is not a member"
+    if status.disputed:
+        return "has a state that differs from another voter's"
+    if status.obstacle:
+        return describe_obstacle(status.obstacle)
+    if status.missing_founders:
+        return describe_wait(status.missing_founders)
+    if status.leader_id is None or not status.has_quorum:
+        return "knows no leader that has a majority"
+    return None
+
+
+def describe_obstacle(obstacle: str) -> str:
+    """Return the end of a sentence about a node with this obstacle, which may be one of a later release."""
+    return _OBSTACLES.get(obstacle, f"reports {obstacle}")
 
 
 def describe_wait(missing_founders: tuple[int, ...]) -> str:

@@ -153,7 +153,7 @@ def test_the_configuration_reference_continues_each_comment_with_its_details() -
 
 
 def test_only_attributes_of_node_status_are_described() -> None:
-    assert DATA["NodeStatus"].keys() <= set(NodeStatus.__struct_fields__)
+    assert DATA["NodeStatus"].keys() <= set(dir(NodeStatus))
 
 
 def test_the_columns_of_the_report_are_described_in_their_order() -> None:

@@ -180,7 +180,8 @@ RAFT_LAYERS = (
     ("raft.client_service",),
     ("raft.adapter",),
     ("raft.node", "raft.backup"),
-    ("raft.metrics", "raft.cli"),
+    ("raft.metrics",),
+    ("raft.cli",),
     ("raft",),
 )
 

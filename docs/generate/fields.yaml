@@ -38,6 +38,10 @@ shared:
       refusal: (string) Why the other nodes permanently reject this node, and the fix; normally empty
       last_digest_index: (integer) The last log index at which a majority had the same digest as this node; 0 if none
       disputed: (boolean) Whether this node serves no reads or writes, because another voter's state differs and no majority agrees with its own
+      obstacle: >-
+        (string) What keeps this node from serving calls; normally empty. `disk_full`: its disk is full, or on the leader, that
+        of a majority. `disk_stalled`: it waits for its disk. `blocked`: a command or a callback has run for a second. `hung`: for
+        30 seconds. `leader_silent`: it has lost contact with its leader. `behind`: it is catching up
       rules: (integer) The rules version in force, which determines how log entries are applied
       newest_rules: (integer) The highest rules version that this node's release supports
       members: (array) The addresses of all members, including this node
@@ -143,6 +147,9 @@ shared:
 
 # The attributes of NodeStatus that differ from `shared.status`.
 NodeStatus:
+  ready: >-
+    Whether a call through this node can succeed now: the node is running, is a member, and has a leader with a majority. It has
+    no `refusal` and no `obstacle`, and is not `disputed`
   started_monotonic_s: The value of `time.monotonic()` when the process started
   state: >-
     `new` before `start()` and after a `start()` that has raised, `starting`, `running`, `stopping` until `stop()` has released
@@ -387,7 +394,7 @@ routes:
   /health/live: The liveness probe. Returns 200 while the process works.
   /health/ready: >-
     The readiness probe. Returns 200 if the node is a member, knows a leader and has applied its log; the leader must
-    also have a quorum. Otherwise returns 503 with the reason as text.
+    also have a quorum. Otherwise, or while the node waits for its disk, returns 503 with the reason as text.
   /status: The node's state as [JSON](#get-status).
   /metrics: "[Metrics](metrics.md) in the Prometheus format."
   /api/v1/openapi.json: The OpenAPI 3.1 description of the routes below.
@@ -1861,6 +1868,7 @@ commands:
       first_log_index:
       snapshot_index:
       refusal:
+      obstacle:
       last_digest_index:
       voters: (string) The ids of the voting members, separated by commas
       learners: (string) The ids of the members that do not vote, separated by commas

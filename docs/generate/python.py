@@ -98,7 +98,7 @@ def _node_status() -> Blocks:
         return table(("Attribute", "Type", "Description"), rows)
 
     of_the_raft = inspect.get_annotations(raft.NodeStatus)
-    yield fields(of_the_raft)
+    yield fields({"ready": "bool"} | of_the_raft)
     yield "`super_node.NodeStatus` adds these attributes, and most of those of `figures`:"
     added = inspect.get_annotations(NodeStatus)
     yield fields({name: kind for name, kind in added.items() if name not in of_the_raft})

@@ -24,14 +24,12 @@ from ..system.quiet_log import QuietLog
 from ..system.sockets import Stream
 from ..system.threads import NodeThreads
 from ..worker.access import NodeAccess
+from ..worker.loop import BLOCKED_MS
 
 log = logging.getLogger(__name__)
 
 DAY_S = 86_400
 EXPIRES_SOON_S = 30 * DAY_S
-BLOCKED_S = (
-    1.0  # a worker that begins no iteration for this long is blocked; an idle one wakes twice as often
-)
 TIMEOUT_CHECK_S = 0.1  # how often the calls' timeouts are checked while the worker is blocked
 _BLOCKED = "is blocked by its disk or by a slow method of its machine"
 
@@ -115,7 +113,7 @@ class AdapterServices(Services):
         thread may be in the user's code. That thread also acts only while the disk is the cause."""
         iteration_ms = self._raft.now
         is_blocked = False
-        while not stopping.wait(TIMEOUT_CHECK_S if is_blocked else BLOCKED_S):
+        while not stopping.wait(TIMEOUT_CHECK_S if is_blocked else BLOCKED_MS / 1000):
             previous_ms = iteration_ms
             iteration_ms = self._raft.now
             is_blocked = iteration_ms == previous_ms

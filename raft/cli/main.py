@@ -14,11 +14,12 @@ from collections.abc import Sequence
 from ..backup.errors import BackupError, RestoreError
 from ..settings import ConfigError, Settings
 from ..version import VERSION
-from . import backup, certs, members, restore, status
+from . import backup, certs, members, restore, serve, status
 from .options import add_config, add_json, config_file
 from .output import CommandFailedError
 
 COMMANDS = {
+    "serve": (serve, "run a node of your state machine"),
     "status": (status, "show each node's role, lag, digest and version"),
     "members": (members, "list, add or remove members, or transfer the leadership"),
     "backup": (backup, "write a backup of the running cluster, or of a stopped node"),

@@ -5,7 +5,6 @@ from __future__ import annotations
 import argparse
 from collections.abc import Callable
 from concurrent.futures import Future
-from typing import NamedTuple
 
 import msgspec
 
@@ -15,18 +14,11 @@ from ..settings.conflicts import check_cluster
 from ..settings.keys import RaftMember
 from ..state_machine import IndeterminateError, NotAppliedError
 from ..text.formatting import capitalized
-from .options import add_config, add_json, add_timeout, parse_node_id
+from .options import Address, add_config, add_json, add_timeout, parse_address, parse_node_id
 from .output import CommandFailedError, command_line, print_json, print_table, shown_address
 from .survey import Survey, survey_cluster
 
 TIMEOUT_S = 10.0
-
-
-class Address(NamedTuple):
-    """The argument HOST:PORT."""
-
-    host: str
-    port: int
 
 
 class MemberRow(msgspec.Struct):
@@ -60,7 +52,7 @@ def add_options(parser: argparse.ArgumentParser) -> None:
 
     add = add_action("add", "add a node, which votes once it has caught up")
     add.add_argument("node_id", type=parse_node_id, metavar="ID", help="the new node's id")
-    add.add_argument("address", type=_parse_address, metavar="HOST:PORT", help="its host and raft_port")
+    add.add_argument("address", type=_member_address, metavar="HOST:PORT", help="its host and raft_port")
     remove = add_action("remove", "remove a node")
     remove.add_argument("node_id", type=parse_node_id, metavar="ID", help="the member's id")
     transfer = add_action("transfer", "transfer the leadership")
@@ -68,21 +60,12 @@ def add_options(parser: argparse.ArgumentParser) -> None:
     transfer.add_argument("node_id", type=parse_node_id, nargs="?", metavar="ID", help=text)
 
 
-def _parse_address(text: str) -> Address:
-    host, _, port = text.rpartition(":")
-    is_bracketed = host.startswith("[") and host.endswith("]")
-    fields = {"id": 1, "host": host[1:-1] if is_bracketed else host, "raft_port": port}
-    problem = f"must be a host and a port, as in 10.0.0.4:7101 or [fd00::4]:7101, got {text!r}"
-    try:
-        member = msgspec.convert(fields, RaftMember, strict=False)
-    except msgspec.ValidationError:
-        raise argparse.ArgumentTypeError(problem) from None
-    if is_bracketed != (":" in member.host):
-        raise argparse.ArgumentTypeError(problem)
-
+def _member_address(text: str) -> Address:
+    address = parse_address(text)
+    member = RaftMember(id=1, host=address.host, raft_port=address.port)
     for conflict in check_cluster(Settings(cluster=ClusterSettings(nodes=(member,))), ()):
         raise argparse.ArgumentTypeError(f"the host {conflict.problem}")
-    return Address(member.host, member.raft_port)
+    return address
 
 
 def run(options: argparse.Namespace) -> int:

@@ -5,10 +5,20 @@ from __future__ import annotations
 import argparse
 import math
 import os
+import re
 from pathlib import Path
+from typing import NamedTuple
 
 MAX_NODE_ID = 2**31 - 1
+MAX_PORT = 65_535
 MAX_TIMEOUT_S = 86_400
+
+
+class Address(NamedTuple):
+    """The argument HOST:PORT."""
+
+    host: str
+    port: int
 
 
 def config_file() -> Path:
@@ -48,6 +58,20 @@ def parse_node_id(text: str) -> int:
     if not (text.isdecimal() and 1 <= int(text) <= MAX_NODE_ID):
         raise argparse.ArgumentTypeError(f"must be a whole number from 1 to {MAX_NODE_ID}, got {text!r}")
     return int(text)
+
+
+def parse_address(text: str) -> Address:
+    """Convert an argument HOST:PORT, which has an IPv6 address in brackets."""
+    host, _, port = text.rpartition(":")
+    is_bracketed = host.startswith("[") and host.endswith("]")
+    if is_bracketed:
+        host = host[1:-1]
+
+    is_host = re.fullmatch(r"[A-Za-z0-9._:-]{1,253}", host) and is_bracketed == (":" in host)
+    if not (is_host and re.fullmatch(r"[0-9]{1,5}", port) and 1 <= int(port) <= MAX_PORT):
+        problem = f"must be a host and a port, as in 10.0.0.4:7101 or [fd00::4]:7101, got {text!r}"
+        raise argparse.ArgumentTypeError(problem)
+    return Address(host, int(port))
 
 
 def config_arguments(config: Path) -> tuple[str, ...]:

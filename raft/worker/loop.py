@@ -45,11 +45,12 @@ from ..core.state import Role
 from ..peers.confirmations import Confirmations
 from ..peers.messages import Forward, PeerMessage
 from ..settings import Settings
-from ..status import NodeStatus
+from ..status import NodeStatus, Obstacle
 from ..storage.errors import HungDiskError
 from ..system.quiet_log import QuietLog
 from .clock import Clock
-from .housekeeping import Housekeeping
+from .disk_trouble import HANG_MS
+from .housekeeping import MAX_WAIT_MS, Housekeeping
 from .inbox import Inbox
 from .interfaces import Network, Storage
 from .node_methods import NodeMethods
@@ -59,6 +60,7 @@ log = logging.getLogger(__name__)
 
 MAX_POSTED = 1024  # the limit of the queue for post()
 QUICK_DRAIN_S = 0.2  # how long a node still replies to clients after its loop has ended, or if its disk hangs
+BLOCKED_MS = 2 * MAX_WAIT_MS  # a worker that begins no iteration for this long is blocked
 
 Event = Callable[[float], None]  # a function that the worker calls with the iteration's `now`
 
@@ -99,6 +101,7 @@ class Loop:
         self._seen_leader: int | None = None
         self._given_up_term = -1  # the last term whose leadership this node has given up because of its disk
         self._stalled_iteration_ms = -NEVER  # the `now` of the last iteration that the disk has blocked
+        self._full_iteration_ms = -NEVER  # likewise, of the last iteration that has waited for disk space
         self._violations = QuietLog(log)  # rate-limited, because a peer may repeat a violation forever
         self._postponed = False  # the last iteration left its reads and housekeeping for the next one
         self._flush_due_ms = NEVER  # when the application has more to send
@@ -202,6 +205,7 @@ class Loop:
         try:
             if type(message) is AppendEntries:  # isinstance is slow to reject a Struct
                 self.node.handle_append_entries(sender, message.entries, message.leader_commit, message)
+                self.parts.board.leader_commit = max(self.parts.board.leader_commit, message.leader_commit)
             elif type(message) is AppendEntriesResponse:
                 self.core.receive(sender, message, self.now)  # advances the commit index (paper 5.3, 5.4.2)
             elif isinstance(message, RequestVote):
@@ -451,6 +455,19 @@ class Loop:
             return published.term != self._given_up_term
         return self.now != self._stalled_iteration_ms
 
+    def obstacle(self) -> str:
+        """Return the value of the Obstacle that blocks the worker, or "". Any thread."""
+        iteration_ms = self.now
+        if iteration_ms == self._full_iteration_ms:
+            return Obstacle.DISK_FULL.value
+        if iteration_ms == self._stalled_iteration_ms:
+            return Obstacle.DISK_STALLED.value
+
+        blocked_ms = self.clock.monotonic_ms() - iteration_ms
+        if blocked_ms >= HANG_MS:
+            return Obstacle.HUNG.value
+        return Obstacle.BLOCKED.value if blocked_ms >= BLOCKED_MS else ""
+
     # --- while the disk blocks the loop: see raft/worker/disk_watch.py --------------------------------
 
     def is_overdue(self) -> bool:
@@ -513,6 +530,7 @@ class Loop:
 
     def _reply_while_disk_full(self, now: float, waited_ms: float) -> None:
         """Keep replying to clients while the worker waits for disk space."""
+        self._full_iteration_ms = self.now
         if self._should_give_up(waited_ms):
             self._give_up_leadership()
 

@@ -174,6 +174,8 @@ class Parts:
             self.machine,
             self.application,
             self.snapshots,
+            self.snapshot_receiver,
+            self.full_disk,
             self.digests,
             self.pings,
             self.log_clock,

@@ -16,12 +16,14 @@ from ..peers.confirmations import Confirmations
 from ..peers.members import OUTDATED_DISK
 from ..settings import Member, Settings
 from ..settings.modes import how_to_replace
-from ..status import NodeStatus, Timing, describe_wait, status_before_start
+from ..status import NodeStatus, Obstacle, Timing, describe_wait, normal_lag_entries, status_before_start
 from .clock import LogClock
 from .digests import DigestComparison
+from .disk_trouble import FullDisk
 from .interfaces import Network
 from .pings import PingBoard
 from .requests import Requests
+from .snapshot_receiver import SnapshotReceiver
 from .snapshots import Snapshots
 
 _logger = logging.getLogger(__name__)
@@ -42,6 +44,8 @@ class StatusBoard:
         machine: ReplicatedMachine,
         application: Application,
         snapshots: Snapshots,
+        snapshot_receiver: SnapshotReceiver,
+        full_disk: FullDisk,
         digests: DigestComparison,
         pings: PingBoard,
         log_clock: LogClock,
@@ -58,6 +62,8 @@ class StatusBoard:
         self._state = core.state
         self._machine = machine
         self._snapshots = snapshots
+        self._snapshot_receiver = snapshot_receiver
+        self._full_disk = full_disk
         self._digests = digests
         self._pings = pings
         self._log_clock = log_clock
@@ -72,6 +78,7 @@ class StatusBoard:
         self._logged_founders: tuple[int, ...] = ()  # the missing founders in the latest warning
         self._stranded_ms = core.state.now  # since when _is_stranded() holds; NEVER once that is logged
         self._members: tuple[Configuration, tuple[Member, ...]] | None = None  # the cache of _members_of
+        self.leader_commit = 0  # the highest commit index that a leader has sent to this node
         self.current: NodeStatus = status_before_start(settings, core.state.node_id, run_id)
 
     def publish(self) -> None:
@@ -85,6 +92,7 @@ class StatusBoard:
         pending = self._requests.pending()
         match = tuple((peer, progress.match_index) for peer, progress in state.progress.items())
         refusal = self._refusal()
+        obstacle = self._obstacle()
         missing_founders = self._missing_founders()
         outdated = self._requests.versions.outdated_members()
         clocks = self._log_clock.ahead_s()
@@ -115,6 +123,7 @@ class StatusBoard:
             pending,
             match,
             refusal,
+            obstacle,
             missing_founders,
             outdated,
             clocks,
@@ -160,6 +169,7 @@ class StatusBoard:
             match=match,
             last_digest_index=self._digests.agreed_index,
             disputed=self._digests.is_disputed,
+            obstacle=obstacle,
             rules=self._machine.rules,
             newest_rules=self._machine.newest_rules,
             pending_requests=pending,
@@ -171,6 +181,28 @@ class StatusBoard:
             figures=self._meter.figures,
             heard=tuple(heard for heard in self._pings.heard if configuration.has(heard.peer)),
         )
+
+    def _obstacle(self) -> str:
+        """Return the value of an Obstacle, or "". Loop.obstacle() has those of a blocked worker."""
+        state = self._state
+        if state.log.is_nearly_full or self._full_disk.blocked:
+            return Obstacle.DISK_FULL.value
+
+        leader_id = state.leader_id
+        if leader_id is None:
+            return ""
+        if leader_id != state.node_id and (not state.leader_is_alive() or self._pings.silent(leader_id)):
+            return Obstacle.LEADER_SILENT.value
+        return Obstacle.BEHIND.value if self._is_behind() else ""
+
+    def _is_behind(self) -> bool:
+        """Return whether this node must catch up before it serves calls."""
+        if self._snapshot_receiver.incoming is not None or not self._machine.is_verified:
+            return True
+        if self._requests.behind or self._requests.is_below_floor or not self._requests.is_member():
+            return True
+        lag = max(self.leader_commit, self._state.log.last_index) - self._machine.applied_index
+        return lag > normal_lag_entries(self._state.options.round_trip_ms)
 
     def _missing_founders(self) -> tuple[int, ...]:
         """Return the nodes whose absence keeps a new cluster from electing its first leader."""

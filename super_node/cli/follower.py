@@ -5,10 +5,11 @@ from __future__ import annotations
 import argparse
 from pathlib import Path
 
-from super_node.cli.process import StopSignal, configure_logging, end_with_any_thread
+from super_node.cli.process import configure_logging
 from super_node.follower import access_file
 from super_node.follower.pool import FollowerPool, ReportingFollower
 from super_node.raft.cli.options import add_config
+from super_node.raft.cli.process import StopSignal, end_with_any_thread
 from super_node.raft.settings import ConfigError
 from super_node.remote.link import addresses, client_settings
 

@@ -4,67 +4,42 @@ from __future__ import annotations
 
 import argparse
 import errno
-import faulthandler
-import gc
 import logging
 import os
 import signal
 import time
 from contextlib import suppress
 from ipaddress import ip_address
-from queue import Empty
-from threading import Thread
 from typing import Protocol
 
 from super_node.cli.deployment import require_managed_data
 from super_node.cli.options import command_line
-from super_node.cli.process import (
-    NodeSignals,
-    StopSignal,
-    configure_logging,
-    end_with_any_thread,
-    ended_after,
-)
+from super_node.cli.process import NodeSignals, configure_logging
 from super_node.database.client import DatabaseConfigError, check_uri
 from super_node.pay.plan import file_of
-from super_node.raft.security.pem import UnfitFileError
+from super_node.raft.cli.process import StopSignal
+from super_node.raft.cli.supervisor import RunnableNode, prepare_process, run_node
 from super_node.raft.settings import ConfigError
 from super_node.raft.settings.paths import check_data_dir
-from super_node.raft.storage.errors import DamageError
-from super_node.raft.system.heap import share_one_heap
+from super_node.raft.system.collector import Collector
 from super_node.raft.system.quiet_log import QuietLog
 from super_node.raft.system.sockets import end_with_parent, try_port
-from super_node.raft.version import VERSION, OtherReleaseError
+from super_node.raft.version import VERSION
 from super_node.runtime.private_tmp import is_in_private_tmp
 from super_node.runtime.program import how_it_runs
 from super_node.runtime.threads import DaemonThreads
 from super_node.security.permissions import UsersError
 from super_node.settings import DatabaseSettings, Settings, ambiguities, load_settings
 
-# A full collection pauses all threads, so Python starts one only very rarely. Assembly.refresh runs one each
-# minute, unless the state is large.
-COLLECTOR = (10_000, 5, 5_000)
-_STDERR_FD = 2
 REFRESH_S = 60.0  # how often a node looks for a renewed certificate
-SIGNAL_POLL_S = 1.0  # for the rare signal that the kernel delivers to another thread
-STOP_LIMIT_S = 20.0  # a node that has not stopped by then is ended: never a zombie
 _MOUNT_PATIENCE_S = 1.0
 log = logging.getLogger("super_node")
-
-
-class RunnableNode(Protocol):
-    """What running a node needs of RaftNode."""
-
-    @property
-    def exit_code(self) -> int: ...
-    def start(self) -> None: ...
-    def stop(self) -> None: ...
-    def wait(self, timeout: float | None) -> bool: ...
 
 
 class Upkeep(Protocol):
     """What running a node needs of its Assembly."""
 
+    def may_pause(self) -> bool: ...
     def refresh(self) -> None: ...
     def reload(self) -> None: ...
 
@@ -96,10 +71,8 @@ def run(options: argparse.Namespace) -> int:
         check_address(settings, node_id, source)
     configure_logging(settings.logging.level, settings.logging.format, f"node-{node_id}")
     log.info("super node %s, %s", VERSION, how_it_runs())
-    faulthandler.enable(_STDERR_FD)  # a read error in a mapped file is a SIGBUS, which would leave no trace
     _warn_of_plan(settings, source)
-    gc.set_threshold(*COLLECTOR)
-    share_one_heap()
+    prepare_process()
     signals = NodeSignals()
     if options.die_with_parent is not None:
         end_with_parent(options.die_with_parent, signal.SIGTERM)
@@ -164,58 +137,23 @@ def _new_node(node_id: int, settings: Settings, source: str) -> tuple[RunnableNo
 
 
 def supervise(node: RunnableNode, upkeep: Upkeep, signals: NodeSignals, replace: str) -> int:
-    """Starts the node, waits for its end or a signal, stops it; the exit code. SIGHUP has it reload.
+    """Run the node until its end or a signal, and return the exit code. SIGHUP makes it reload.
 
-    replace: what to type if its data is damaged."""
-    end_with_any_thread()
-    try:
-        node.start()
-    except Exception as error:
-        what = f"{error or type(error).__name__}"
-        if isinstance(error, DamageError):
-            what += f". Check the disk, then run `{replace}`, which rebuilds this node from the others"
-        log.critical("cannot start: %s", what, exc_info=_unexpected(error))
-        _stop(node)
-        return 2 if isinstance(error, OtherReleaseError | UnfitFileError) else 1
-    gc.freeze()  # else a small collection looks at the whole register once
+    `replace` is the command to type if the node's data is damaged."""
     refresh_at = time.monotonic() + REFRESH_S
-    Thread(target=lambda: signals.wakes.put(node.wait(None)), name="end-watch", daemon=True).start()
-    while not signals.requested and not node.wait(0):
-        with suppress(Empty):
-            signals.wakes.get(timeout=SIGNAL_POLL_S)
+
+    def each_second(collector: Collector) -> None:
+        nonlocal refresh_at
         if signals.take_hangup():
             log.info("SIGHUP: reloading certificates and users")
             upkeep.reload()
         elif time.monotonic() >= refresh_at:
             refresh_at = time.monotonic() + REFRESH_S
             upkeep.refresh()
-    if not signals.requested:
-        log.critical("stopped by a fatal error")
-        _stop(node)
-        return node.exit_code or 1
-    log.info("stopping")
-    if not _stop(node):
-        return 1
-    log.info("stopped")
-    return node.exit_code
+        if upkeep.may_pause():
+            collector.collect_if_due()
 
-
-def _stop(node: RunnableNode) -> bool:
-    """Stops the node within STOP_LIMIT_S; False when stop() itself failed."""
-    try:
-        with ended_after(STOP_LIMIT_S):
-            node.stop()
-    except Exception:
-        log.critical("stopping failed", exc_info=True)
-        return False
-    return True
-
-
-def _unexpected(error: Exception) -> bool:
-    """Whether a failed start deserves a traceback: an OSError (port taken, no right) or an error of ours says
-    all there is to say in its text."""
-    ours = type(error).__module__.startswith("super_node.raft.")
-    return not (ours or isinstance(error, (OSError, OtherReleaseError)))
+    return run_node(node, signals, f"run `{replace}`, which rebuilds this node from the others", each_second)
 
 
 def _warn_of_plan(settings: Settings, source: str) -> None:

@@ -296,6 +296,7 @@ def _raft_info(connection: Connection, _arguments: Arguments) -> Reply:
         "first_log_index": status.first_log_index,
         "snapshot_index": status.snapshot_index,
         "refusal": status.refusal,
+        "obstacle": status.obstacle,
         "last_digest_index": status.last_digest_index,
         "voters": _ids(status.voters),
         "learners": _ids(status.learners),

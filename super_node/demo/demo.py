@@ -28,7 +28,6 @@ from rich.text import Text
 
 from super_node.cli.options import Between
 from super_node.cli.output import failed
-from super_node.cli.process import StopSignal, TextFormatter
 from super_node.demo.logins import login_lines
 from super_node.demo.mongodb import DemoDatabase
 from super_node.demo.past import seed_nodes, simulate
@@ -48,6 +47,7 @@ from super_node.fleet.intervals import policy
 from super_node.follower.pool import FollowerPool, ReportingFollower
 from super_node.operations.people import site_url
 from super_node.raft.cli.options import add_config
+from super_node.raft.cli.process import StopSignal, TextFormatter
 from super_node.raft.settings import Member
 from super_node.remote.cluster import connect
 from super_node.remote.link import OPEN, Link, LinkLost, client_address

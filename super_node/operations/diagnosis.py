@@ -47,6 +47,7 @@ class NodeFacts(msgspec.Struct, frozen=True, kw_only=True):
     unreachable: str = ""
     denies_login: bool = False  # that is why it is unreachable
     refusal: str = ""
+    is_disk_stalled: bool = False
     disk_free_bytes: int | None = None
     certificate_expires: int = 0
     users_digest: str | None = None
@@ -268,6 +269,14 @@ def _fix_unreachable(cluster: ClusterFacts, node: NodeFacts) -> str:
 
 
 def _resources(node: NodeFacts, label: str, now_s: float) -> Iterator[Problem]:
+    if node.is_disk_stalled:
+        yield Problem(
+            code=Code.DISK_STALLED,
+            subject=str(node.id),
+            text=f"The disk of {label} does not respond",
+            detail="the node serves no reads or writes",
+            fix="Check the disk of storage.data_dir. The node resumes by itself when the disk responds",
+        )
     if node.disk_free_bytes is not None and node.disk_free_bytes < LOW_DISK_BYTES:
         yield Problem(
             code=Code.DISK_LOW,

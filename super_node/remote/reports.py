@@ -14,6 +14,7 @@ import msgspec
 
 from super_node.operations.diagnosis import ClusterFacts, NodeFacts, diagnose
 from super_node.raft.settings import Member
+from super_node.raft.status import Obstacle
 from super_node.raft.text.formatting import numbered
 from super_node.remote.link import (
     NO_REPLY,
@@ -45,6 +46,7 @@ _JUDGED_HERE = (
     *(Code.NO_LEADER, Code.NODE_UNREACHABLE, Code.NODE_REJECTED, Code.NODE_REMOVED, Code.UPGRADE_PENDING),
     *(Code.DATABASE_UNREACHABLE, Code.DATABASE_BLOCKED, Code.DATABASE_BEHIND),
     *(Code.USERS_DIFFER, Code.CLOCKS_DIFFER, Code.UNMEASURED, Code.INTERVALS_EXCUSED),
+    Code.DISK_STALLED,
 )
 
 
@@ -371,6 +373,7 @@ def _node_facts(cluster: ClusterReport, report: NodeReport) -> NodeFacts:
         id=report.member.id,
         denies_login=report.denies_login,
         refusal=report.info.get("refusal", ""),
+        is_disk_stalled=report.info.get("obstacle") == Obstacle.DISK_STALLED,
         disk_free_bytes=report.number("disk_free_bytes"),
         certificate_expires=report.number("certificate_expires") or 0,
         users_digest=report.info.get("users_digest"),

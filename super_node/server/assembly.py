@@ -29,7 +29,6 @@ probes and their results (Tester). raft/node.py lists the Raft library's own thr
 
 from __future__ import annotations
 
-import gc
 import logging
 from contextlib import ExitStack
 from functools import cached_property, partial
@@ -80,10 +79,6 @@ log = logging.getLogger(__name__)
 # and abandoning it loses no data: rows stay in the replicated queue until MongoDB has confirmed them.
 PROJECTOR_STOP_S = 0.5
 FIRST_LOOK_S = 1.0  # how long a hanging backup directory may delay a node's first election
-
-# A node with more keys and services than this skips the periodic garbage collection. A full collection pauses
-# all threads for a time that grows with the size of the state.
-MAX_COLLECTED_ROWS = 250_000
 
 
 class Assembly(Services):
@@ -190,12 +185,10 @@ class Assembly(Services):
         self.clients.serve(client_socket, address)
 
     def refresh(self) -> None:
-        """Collect garbage, check this node's address, and load a renewed certificate.
+        """Check this node's address, and load a renewed certificate.
 
-        The main thread calls this once a minute. The collection frees the reference cycles of old web
-        requests and cached pages. The address is checked only while a peer does not reply to pings."""
-        if self._is_running and self._is_collection_short():
-            gc.collect()
+        The main thread calls this once a minute. The address is checked only while a peer does not reply to
+        pings."""
         if self._is_running and self._raft.published.silent:
             self._check_address()
         if self.certificate_watch is not None:
@@ -206,13 +199,11 @@ class Assembly(Services):
         self.refresh()
         reload_users(self._settings, self.application.users)
 
-    def _is_collection_short(self) -> bool:
-        """Return whether a full garbage collection would cause only a short pause.
+    def may_pause(self) -> bool:
+        """Return whether a full garbage collection may run now.
 
-        The pause grows with the number of objects. So the state must be small, and no slow HTTP request may
-        be running, because such a request holds several objects for each service."""
-        is_small = self.application.machine.rows <= MAX_COLLECTED_ROWS
-        return is_small and not self.web.site.lanes.has_slow_request
+        A slow HTTP request holds several objects for each service, which would lengthen the pause."""
+        return not self.web.site.lanes.has_slow_request
 
     def _check_address(self) -> None:
         """Log a warning if other nodes cannot reach this node's address. This method queries DNS."""

@@ -13,7 +13,7 @@ from collections.abc import Callable, Iterable
 from msgspec.structs import replace
 
 from super_node.operations.diagnosis import ClusterFacts, NodeFacts, diagnose, rejected, removed
-from super_node.raft.status import is_recovering
+from super_node.raft.status import Obstacle, is_recovering
 from super_node.settings import Settings
 from super_node.settings.managed import managed_machine
 from super_node.status import Figures, NodeStatus, why_no_quorum
@@ -138,6 +138,7 @@ def _node_facts(status: NodeStatus, node_id: int, metrics: Figures | None) -> No
         return NodeFacts(id=node_id)
     return NodeFacts(
         id=node_id,
+        is_disk_stalled=node_id == status.node_id and status.obstacle == Obstacle.DISK_STALLED,
         disk_free_bytes=metrics.disk_free_bytes,
         certificate_expires=metrics.certificate_expires,
         users_digest=metrics.users_digest,

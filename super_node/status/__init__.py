@@ -5,7 +5,7 @@ from __future__ import annotations
 from array import array
 from math import nan
 
-from super_node.raft.status import is_recovering
+from super_node.raft.status import Obstacle, describe_obstacle, is_recovering
 from super_node.runtime.figures import Figures as Figures
 from super_node.runtime.node_names import node_labels
 from super_node.runtime.rules import OLDEST_RUNNING
@@ -45,9 +45,13 @@ class History:
 
 
 def why_not_ready(status: NodeStatus) -> str | None:
-    """Why clients should not be sent to this node now; None: they may."""
+    """Why clients should not be sent to this node now; None: they may.
+
+    Unlike for NodeStatus.ready, a full disk is no reason: the node still serves reads and the dashboard."""
     if status.role == "removed":
         return f"{status.label(status.node_id)} does not belong to the cluster"
+    if status.obstacle == Obstacle.DISK_STALLED:  # that is also why it may know no leader
+        return f"{status.label(status.node_id)} {describe_obstacle(status.obstacle)}"
     reason = why_no_quorum(status)
     if reason is not None:
         return reason
@@ -58,6 +62,8 @@ def why_not_ready(status: NodeStatus) -> str | None:
         return f"{status.label(status.node_id)} has {left} entries of its log to apply"
     if status.rules < OLDEST_RUNNING:
         return f"{status.label(status.node_id)} has yet to apply rules version {OLDEST_RUNNING}"
+    if status.obstacle and status.obstacle != Obstacle.DISK_FULL:
+        return f"{status.label(status.node_id)} {describe_obstacle(status.obstacle)}"
     return None
 
 

@@ -25,6 +25,7 @@ class Code(StrEnum):
     NODE_REMOVED = auto()
     LINK_DOWN = auto()
     DISK_FULL = auto()
+    DISK_STALLED = auto()
     DISK_LOW = auto()
     RENEWAL_FAILED = auto()
     NODE_CERTIFICATE = auto()

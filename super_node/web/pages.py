@@ -3,7 +3,7 @@
 /status         JSON: this node as its worker last saw it
 /health/live    200 while the process works; a monitor that gets nothing, or 503, starts it again
 /health/ready   200 while this node knows of a leader (as the leader: has a quorum), may vote and has applied
-                its log, else 503 with the reason
+                its log, and is not blocked by its disk; else 503 with the reason
 """
 
 from __future__ import annotations

@@ -22,9 +22,8 @@ def config(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
         (tmp_path / name).mkdir()
     monkeypatch.chdir(tmp_path / "etc")
     monkeypatch.setenv("HOME", str(tmp_path / "home"))
-    for name in ("check_address", "configure_logging", "NodeSignals", "supervise"):
+    for name in ("check_address", "configure_logging", "prepare_process", "NodeSignals", "supervise"):
         monkeypatch.setattr(super_node.cli.node, name, lambda *_: 0)
-    monkeypatch.setattr("gc.set_threshold", lambda *_: None)
     return tmp_path / "etc/config.yaml"
 
 

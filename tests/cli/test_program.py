@@ -213,6 +213,9 @@ class FakeNode:
         if self._fail_start is not None:
             raise self._fail_start
 
+    def may_pause(self) -> bool:
+        return False
+
     def refresh(self) -> None:
         self.refreshes += 1
 
@@ -326,7 +329,7 @@ def test_json_lines() -> None:
 
 SIGNALS_AT_EVERY_STEP = """
 import signal, sys
-from super_node.cli.process import StopSignal
+from super_node.raft.cli.process import StopSignal
 signals = StopSignal()
 assert not signals.wait(0.01)
 handler = signal.getsignal(signal.SIGTERM)

@@ -2,11 +2,9 @@
 
 from __future__ import annotations
 
-import gc
 import random
 import socket
 import threading
-import weakref
 from collections.abc import Callable, Iterator
 from functools import reduce
 from pathlib import Path
@@ -74,26 +72,11 @@ def test_no_thread_starts_an_election_during_the_look_for_a_successor(
         alone.stop()
 
 
-def test_refresh_frees_old_cycles_unless_that_takes_long(
-    nodes: Nodes, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    class Page:
-        def __init__(self) -> None:
-            self.itself = self
-
-    page, node = Page(), nodes.leader()
-    found = weakref.ref(page)
-    assert works(nodes)
-    gc.collect()  # moves it to the oldest generation
-    del page
-    with monkeypatch.context() as patch:
-        patch.setattr("super_node.server.assembly.MAX_COLLECTED_ROWS", 0)
-        assembly_of(node).refresh()
-    with assembly_of(node).web.site.lanes.slow():
-        assembly_of(node).refresh()
-    assert found() is not None
-    assembly_of(node).refresh()
-    assert found() is None
+def test_no_garbage_is_collected_during_a_slow_request(nodes: Nodes) -> None:
+    assembly = assembly_of(nodes.leader())
+    with assembly.web.site.lanes.slow():
+        assert not assembly.may_pause()
+    assert assembly.may_pause()
 
 
 def test_the_names_exist(nodes: Nodes) -> None:

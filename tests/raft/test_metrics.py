@@ -2,10 +2,8 @@
 
 from __future__ import annotations
 
-import runpy
 import shutil
 import subprocess
-import sys
 
 import pytest
 from prometheus_client import CollectorRegistry, generate_latest
@@ -92,9 +90,3 @@ def test_mistakes_raise_in_the_constructor(nodes: Nodes, monkeypatch: pytest.Mon
         RaftCollector([node])  # type: ignore[arg-type]
     with pytest.raises(ValueError, match="not unique"):
         RaftCollector(node, node)
-
-    monkeypatch.setitem(sys.modules, "prometheus_client", None)
-    monkeypatch.delitem(sys.modules, RaftCollector.__module__)
-    without_the_package = runpy.run_module(RaftCollector.__module__)
-    with pytest.raises(ImportError, match="pip install"):
-        without_the_package["RaftCollector"](node)

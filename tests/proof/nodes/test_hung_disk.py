@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import subprocess
 import time
 import urllib.error
 import urllib.request
@@ -10,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from tests.support.asking import REFUSED, ask_all, connect, pack, word
-from tests.support.cluster import running
+from tests.support.cluster import PROGRAM, ROOT, running
 from tests.support.installs import node_with
 from tests.support.load import Load
 from tests.support.waiting import eventually
@@ -86,6 +87,21 @@ def test_a_node_whose_disk_stalls_answers_its_clients_and_resumes(tmp_path: Path
         assert cluster.execute(victim, "GET", "k", idempotent=True) == "meanwhile"
         load.check(cluster)
         cluster.agree()
+
+
+def test_a_single_node_with_a_stalled_disk_is_not_ready_and_names_the_disk(tmp_path: Path) -> None:
+    with running(tmp_path, 1, program=node_with(STALLS.format(directory=str(tmp_path)))) as cluster:
+        http_port = cluster.addresses[1]["http_port"]
+        cluster.execute(1, "SET", "k", "before")
+        switch = stall(tmp_path, cluster.processes[1].pid, ".seg")
+        ask_all([(cluster.client_ports[1], ("SET", "k", "stalled"))], 10)
+        assert http_status(http_port, "/health/ready") == 503
+        command = [*PROGRAM, "status", "--config", str(cluster.config)]
+        status = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=False)
+        assert "The disk of node 1 does not respond" in status.stdout, status
+
+        switch.unlink()
+        eventually(lambda: http_status(http_port, "/health/ready") == 200, "the node is ready again")
 
 
 @pytest.mark.parametrize("part", ["prealloc", "hard-state", "snapshot"])

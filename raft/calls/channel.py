@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 import select
-from typing import Final
+from contextlib import suppress
+from typing import Final, Protocol
 
 import msgspec
 
 from ..peers.frames import FrameDecoder, FrameType, MessageError, encode_frame
 from ..system.forks import no_fork
-from ..system.sockets import Buffer, Poller, Stream, receive_bytes, send_waiting
+from ..system.sockets import Buffer, Stream, receive_bytes, send_waiting
 
 # Above the largest command (limits.max_request_bytes) and the largest reply, which have 8 MiB each.
 MAX_MESSAGE_BYTES: Final = 9 << 20
@@ -23,18 +24,26 @@ def frame_of(message: object) -> bytes:
     return encode_frame(FrameType.MESSAGE, _encode(message))
 
 
+class PollSet(Protocol):
+    """A node's select.epoll, or a client's select.poll. On Linux, both have the same bits for events."""
+
+    def register(self, fd: int, events: int, /) -> None: ...
+    def modify(self, fd: int, events: int, /) -> None: ...
+    def unregister(self, fd: int, /) -> None: ...
+
+
 class Channel:
     """A non-blocking socket that carries frames in both directions. The thread that polls it owns it."""
 
-    def __init__(self, sock: Stream, poller: Poller) -> None:
+    def __init__(self, sock: Stream, poll_set: PollSet) -> None:
         self.fd = sock.fileno()
         self.outbox = bytearray()  # the frames that the socket has not accepted yet
         self._sock = sock
-        self._poller = poller
+        self._poll_set = poll_set
         self._decoder = FrameDecoder(MAX_MESSAGE_BYTES)
         self._events = select.EPOLLIN
         sock.setblocking(False)
-        poller.epoll.register(self.fd, self._events)
+        poll_set.register(self.fd, self._events)
 
     @property
     def buffered_bytes(self) -> int:
@@ -77,11 +86,11 @@ class Channel:
             events |= select.EPOLLIN
         if events != self._events:
             self._events = events
-            self._poller.epoll.modify(self.fd, events)
+            self._poll_set.modify(self.fd, events)
 
     def close(self) -> None:
         """Close the socket. Call this method only once."""
-        if not self._poller.epoll.closed:
-            self._poller.epoll.unregister(self.fd)  # close() would not, while a child process has a copy
+        with suppress(ValueError):  # the epoll is closed
+            self._poll_set.unregister(self.fd)  # close() would not, while a child process has a copy
         with no_fork:  # close() forgets the descriptor before it closes it
             self._sock.close()

@@ -28,8 +28,9 @@ from ..peers.frames import DECODE_ERRORS, FrameError, MessageError
 from ..peers.handshake import Address, Welcome
 from ..security.certificates import Certificates
 from ..settings import Settings
+from ..system.hosts import sleep_in_child
 from ..system.quiet_log import QuietLog
-from ..system.sockets import Buffer, Poller, Stream
+from ..system.sockets import Buffer, ClientPoller, Stream
 from ..system.threads import CLIENT
 from ..values.codec import Codec
 from ..worker.clock import SystemClock
@@ -39,7 +40,7 @@ from .greeting import greet
 log = logging.getLogger(__name__)
 
 DRAIN_S = 2.0  # how long close() waits for the pending calls
-_LONGEST_WAIT_S = 3600.0  # epoll takes no endless number
+_LONGEST_WAIT_S = 3600.0  # poll takes no endless number
 _CLOSED = Unavailable("CLUSTERDOWN the client is closed")
 
 
@@ -70,7 +71,7 @@ class Connections:
         self._settings = settings
         self._certificates = certificates
         self._clock = SystemClock()
-        self._poller = Poller()
+        self._poller = ClientPoller()
         self.calls = Calls(
             "the client", codec, settings.limits, self._clock, self._submit, self._poller.wake, is_local=False
         )
@@ -80,9 +81,11 @@ class Connections:
         self._buffer = Buffer(READ_BYTES)
         self._submitted: deque[Call] = deque()
         self._dialers: dict[int, Dialer] = {}  # by node id
+        self._stopped_dialers: list[Dialer] = []  # whose threads may still run
         self._links: dict[int, _Link] = {}  # by node id
         self._node_ids: dict[int, int] = {}  # by descriptor
         self._must_review = True  # the nodes to dial may have changed
+        self._is_started = False
         self._ends_when_idle = False
         self._ends_ms = NEVER
         self._thread = threading.Thread(target=self._run, name=CLIENT, daemon=True)
@@ -90,6 +93,7 @@ class Connections:
     def start(self) -> None:
         """Start the thread, which begins to dial."""
         atexit.register(self._finish_before_exit)
+        self._is_started = True
         self._thread.start()
 
     def end_when_idle(self) -> None:
@@ -104,11 +108,17 @@ class Connections:
             return
         self.calls.close("is closed")
         self._end_at(self._clock.monotonic_ms() + DRAIN_S * 1000)
-        if self._thread.ident is None:
+        if not self._is_started:
             self._poller.close()
-        elif threading.current_thread() is not self._thread:
+        elif self._thread.is_alive() and threading.current_thread() is not self._thread:
             self._thread.join(DRAIN_S + 1)
             self.calls.abandon(NEVER, "is blocked by a future's callback")
+
+    def join(self) -> None:
+        """After close(), wait until all threads have ended."""
+        self._thread.join()
+        for dialer in self._stopped_dialers:
+            dialer.join(None)
 
     def _finish_before_exit(self) -> None:
         """Wait for the last writes, which the daemon thread would drop.
@@ -136,7 +146,11 @@ class Connections:
     def _run(self) -> None:
         try:
             while (wait_s := self._advance()) is not None:
-                self._handle(self._poller.wait(wait_s))
+                events = self._poller.wait(wait_s)
+                if self.pid != getpid():
+                    self._handover.close()
+                    sleep_in_child()  # or else it would send the parent's calls, in the parent's sessions
+                self._handle(events)
         except BaseException as error:  # noqa: BLE001 - the calls receive it
             self._on_fatal(CLIENT, error)
         finally:
@@ -165,7 +179,7 @@ class Connections:
 
     def _handle(self, events: list[tuple[int, int]]) -> None:
         for fd, mask in events:
-            if fd in self._node_ids and mask & ~select.EPOLLOUT:
+            if fd in self._node_ids and mask & ~select.POLLOUT:
                 self._read(self._node_ids[fd])
         if not self._handover.empty:
             for node_id, connection in self._handover.take().outgoing.items():
@@ -191,8 +205,8 @@ class Connections:
         self._dispatcher.give_up_all(_CLOSED)
         self.calls.abandon(NEVER, "is closed")
 
-        for dialer in self._dialers.values():
-            dialer.stop()
+        for node_id in list(self._dialers):
+            self._stop_dialer(node_id)
         self._handover.close()
         for link in self._links.values():
             link.channel.send(Goodbye())
@@ -220,7 +234,7 @@ class Connections:
             addresses.setdefault(server.id, first)[server.host, server.raft_port] = None
 
         for node_id in self._dialers.keys() - addresses.keys():
-            self._dialers.pop(node_id).stop()
+            self._stop_dialer(node_id)
             self._dispatcher.problems.pop(node_id, None)
         for node_id, known in addresses.items():
             if node_id in self._dialers:
@@ -237,6 +251,12 @@ class Connections:
         self._dialers[node_id] = dialer
         dialer.start()
 
+    def _stop_dialer(self, node_id: int) -> None:
+        dialer = self._dialers.pop(node_id)
+        dialer.stop()
+        self._stopped_dialers = [stopped for stopped in self._stopped_dialers if not stopped.join(0)]
+        self._stopped_dialers.append(dialer)
+
     def _greet(self, node_id: int, sock: Stream, _address: Address) -> Welcome:
         try:
             return greet(sock, self._settings, node_id)
@@ -251,13 +271,11 @@ class Connections:
         if node_id in self._links:  # from a dialer that has been replaced
             self._drop(node_id, ConnectionError("the connection was replaced"))
 
-        channel = Channel(connection.sock, self._poller)
+        channel = Channel(connection.sock, self._poller.poll)
         self._links[node_id] = _Link(channel, connection.dialer, time.monotonic())
         self._node_ids[channel.fd] = node_id
         self._dispatcher.connected(node_id)
-        self._read(
-            node_id
-        )  # TLS may have received more than the handshake, of which the poller does not tell
+        self._read(node_id)  # TLS may have buffered more than the handshake, which the poller cannot see
 
     def _drop(self, node_id: int, error: Exception) -> None:
         link = self._links.pop(node_id)

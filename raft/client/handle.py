@@ -7,6 +7,7 @@ the dispatcher (dispatcher.py), which sends it to the leader, and again after a 
 from __future__ import annotations
 
 import weakref
+from collections.abc import Callable
 from os import getpid
 from typing import Any, Self
 
@@ -16,6 +17,7 @@ from ..calls.requests import REMOVE, TRANSFER
 from ..settings import Settings, load_settings
 from ..state_machine import Machine, StateMachine
 from ..system.forks import no_fork
+from ..system.hosts import is_uwsgi_parent
 from ..values.codec import Codec
 from ..version import PACKAGE
 from .connections import Connections
@@ -49,29 +51,34 @@ class RaftClient[Command = Any, Question = Any, Result = Any, Answer = Any]:
 
     def propose(self, command: Command, *, timeout: float = 5.0) -> CallFuture[Result]:
         """Have every node apply the command once, and return a future of the result: see RaftNode.propose."""
-        return self._calls().propose(command, timeout)
+        return self._call(Calls.propose, command, timeout)
 
     def query(self, question: Question, *, timeout: float = 5.0) -> CallFuture[Answer]:
         """Return a future of the machine's result, which may have up to 8 MiB: see RaftNode.query."""
-        return self._calls().query(question, timeout)
+        return self._call(Calls.query, question, timeout)
 
     def watch(self, question: Question, *, seen: object, timeout: float = 60.0) -> CallFuture[Answer]:
         """Return a future that ends once the query's result differs from `seen`: see RaftNode.watch."""
-        return self._calls().watch(question, seen, timeout)
+        if self._connections is None and is_uwsgi_parent():
+            raise RuntimeError(
+                "uWSGI forks its workers from this process, and they would not get the watch's result: "
+                "watch in each worker, from a `postfork` function or with --lazy-apps"
+            )
+        return self._call(Calls.watch, question, seen, timeout)
 
     def add_member(
         self, node_id: int, host: str, raft_port: int, *, timeout: float = 5.0
     ) -> CallFuture[None]:
         """Add a node: see RaftNode.add_member."""
-        return self._calls().add_member(node_id, host, raft_port, timeout)
+        return self._call(Calls.add_member, node_id, host, raft_port, timeout)
 
     def remove_member(self, node_id: int, *, timeout: float = 5.0) -> CallFuture[None]:
         """Remove a node: see RaftNode.remove_member."""
-        return self._calls().ask_leader(REMOVE, node_id, timeout)
+        return self._call(Calls.ask_leader, REMOVE, node_id, timeout)
 
     def transfer_leadership(self, node_id: int | None = None, *, timeout: float = 5.0) -> CallFuture[None]:
         """Move the leadership: see RaftNode.transfer_leadership."""
-        return self._calls().ask_leader(TRANSFER, node_id, timeout)
+        return self._call(Calls.ask_leader, TRANSFER, node_id, timeout)
 
     def close(self) -> None:
         """End all futures, and disconnect. Pending calls other than watches get up to 2 seconds to finish.
@@ -89,24 +96,47 @@ class RaftClient[Command = Any, Question = Any, Result = Any, Answer = Any]:
     def __exit__(self, *_exception: object) -> None:
         self.close()
 
-    def _calls(self) -> Calls:
+    def _call(self, method: Callable[..., CallFuture[Any]], *arguments: object) -> CallFuture[Any]:
         connections = self._connections
         if connections is None or connections.pid != getpid():
+            if is_uwsgi_parent() and not self._is_closed:
+                return self._call_and_disconnect(method, *arguments)
             connections = self._connect()
-        return connections.calls
+        return method(connections.calls, *arguments)
 
     def _connect(self) -> Connections:
         """Start this process' connections. The lock is one that no forked child finds locked."""
         with no_fork:
             if self._connections is None or self._connections.pid != getpid():
-                connections = Connections(self._settings, self._certificates, self._codec)
+                # Assigned before start(), during which gevent runs greenlets that the lock may not exclude.
+                self._connections = Connections(self._settings, self._certificates, self._codec)
                 if self._is_closed:
-                    connections.close()
+                    self._connections.close()
                 else:
-                    connections.start()
-                    weakref.finalize(self, connections.end_when_idle).atexit = False
-                self._connections = connections
+                    self._start(self._connections)
             return self._connections
+
+    def _start(self, connections: Connections) -> None:
+        try:
+            connections.start()
+        except RuntimeError:  # no thread can be started now, so the next call tries again
+            self._connections = None
+            raise
+        weakref.finalize(self, connections.end_when_idle).atexit = False
+
+    def _call_and_disconnect(
+        self, method: Callable[..., CallFuture[Any]], *arguments: object
+    ) -> CallFuture[Any]:
+        """Return the call's future once it has ended, and no thread is left that could disturb a fork."""
+        connections = Connections(self._settings, self._certificates, self._codec)
+        connections.start()
+        try:
+            future = method(connections.calls, *arguments)
+            future.exception()
+            return future
+        finally:
+            connections.close()
+            connections.join()
 
 
 def _check_arguments(settings: object, machine: object) -> None:

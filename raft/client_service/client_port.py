@@ -110,7 +110,7 @@ class ClientPort:
 
         if self._arrived:
             for sock, address in self._take_arrived():
-                connection = _Connection(self, Channel(sock, self._poller), address)
+                connection = _Connection(self, Channel(sock, self._poller.epoll), address)
                 connection.client = self._service.connect(connection)
                 self._connections[connection.channel.fd] = connection
         return requests

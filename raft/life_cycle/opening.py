@@ -22,6 +22,7 @@ from ..storage.diverged import mark_diverged, refuse_if_diverged
 from ..storage.errors import DivergedError
 from ..storage.identity import Identity
 from ..storage.node_storage import NodeStorage
+from ..system.hosts import is_patched_by_gevent
 from ..version import PACKAGE
 from ..worker.loop import Loop
 from ..worker.startup import founding_configuration, servers_of
@@ -53,6 +54,12 @@ def open_node(
     loop: Loop, disk: Disk, on_fatal: OnFatal, opened: ExitStack
 ) -> tuple[PeerNetwork, ConfirmedFile]:
     """Open the data directory, create the network, and build the loop on both. `opened` closes them."""
+    if is_patched_by_gevent():
+        raise RuntimeError(
+            f"node {loop.node_id} needs real threads, but gevent has patched this process. Run the node in a "
+            "process of its own, as `super-raft serve` does, and use a RaftClient here"
+        )
+
     application = loop.application
     certificates = application.services.prepare()
     storage = _open_storage(loop.settings, loop.node_id, disk, application.mode)

@@ -9,6 +9,7 @@ from __future__ import annotations
 import contextlib
 import errno
 import logging
+import os
 import random
 import socket
 import threading
@@ -18,6 +19,7 @@ from functools import partial
 from typing import Any, NamedTuple
 
 from ..security.certificates import Certificates
+from ..system.hosts import sleep_in_child
 from ..system.quiet_log import QuietLog
 from ..system.sockets import Stream, new_socket
 from ..version import FIRST_RULES
@@ -108,7 +110,7 @@ class Dialer:
             if self._socket is not None:
                 shut_down(self._socket)
 
-    def join(self, timeout_s: float) -> bool:
+    def join(self, timeout_s: float | None) -> bool:
         """Wait for the thread to end after stop(). Return False if it is still running after `timeout_s`."""
         self._thread.join(timeout_s)
         return not self._thread.is_alive()
@@ -131,8 +133,11 @@ class Dialer:
             self._condition.notify_all()
 
     def _run(self) -> None:
+        pid = os.getpid()
         try:
             while self._wait_until_due():
+                if os.getpid() != pid:
+                    sleep_in_child()
                 connection = self._dial()
                 with self._condition:
                     if connection is None:

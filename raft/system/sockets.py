@@ -16,6 +16,7 @@ import select
 import socket
 import threading
 from contextlib import suppress
+from functools import cached_property
 from typing import Any, Protocol
 
 from .compiling import in_c
@@ -96,18 +97,44 @@ receive = in_c(_SPEEDUPS, "receive", _receive)
 receive_bytes = in_c(_SPEEDUPS, "receive_bytes", _receive_bytes)
 
 
-class Poller:
-    """An epoll for one thread to wait in, which any thread can wake, also after close()."""
+class _Wakeable:
+    """The part of a poller through which any thread can end its wait, also after close()."""
 
     def __init__(self) -> None:
-        self._fd = os.eventfd(0, os.EFD_NONBLOCK | os.EFD_CLOEXEC)
+        self._fd = os.eventfd(0, os.EFD_NONBLOCK | os.EFD_CLOEXEC)  # -1 after close()
+        self._asleep = self._woken = False
+        # Against close(): the number must not come to name another file. Reentrant, as a finalizer may wake.
+        self._lock = threading.RLock()
+
+    def wake(self) -> None:
+        """Makes the wait under way, or else the next one, return at once. It costs a system call only if the
+        thread sleeps. wait() sets _asleep, then reads _woken; here it is the other way round, so one of the
+        two sees the other."""
+        self._woken = True
+        if self._asleep:
+            self._asleep = False
+            with self._lock:
+                if self._fd >= 0:
+                    os.eventfd_write(self._fd, 1)
+
+    def close(self) -> None:
+        """Twice is harmless."""
+        with self._lock:
+            descriptor = self._fd
+            self._fd = -1
+            if descriptor >= 0:
+                os.close(descriptor)
+
+
+class Poller(_Wakeable):
+    """An epoll for one thread to wait in, which any thread can wake."""
+
+    def __init__(self) -> None:
+        super().__init__()
         with no_fork:
             self.epoll = select.epoll()
             keep_from_children(self)
         self.epoll.register(self._fd, select.EPOLLIN | select.EPOLLET)  # each write is an edge: nobody reads
-        self._asleep = self._woken = False
-        # Against close(): the number must not come to name another file. Reentrant, as a finalizer may wake.
-        self._lock = threading.RLock()
 
     def fileno(self) -> int:
         """Return the epoll's descriptor, or -1 after close()."""
@@ -120,23 +147,39 @@ class Poller:
         self._asleep = self._woken = False
         return events
 
-    def wake(self) -> None:
-        """Makes the wait under way, or else the next one, return at once. It costs a system call only if the
-        thread sleeps. wait() sets _asleep, then reads _woken; here it is the other way round, so one of the
-        two sees the other."""
-        self._woken = True
-        if self._asleep:
-            self._asleep = False
-            with self._lock:
-                if not self.epoll.closed:
-                    os.eventfd_write(self._fd, 1)
-
     def close(self) -> None:
-        """Twice is harmless."""
-        with self._lock:
-            if not self.epoll.closed:
-                self.epoll.close()
-                os.close(self._fd)
+        super().close()
+        self.epoll.close()
+
+
+class ClientPoller(_Wakeable):
+    """A Poller for a client's few sockets. It uses select.poll, which gevent makes cooperative."""
+
+    def __init__(self) -> None:
+        with no_fork:
+            super().__init__()
+            keep_from_children(self)
+
+    @cached_property
+    def poll(self) -> select.poll:
+        """The sockets to wait for. Only the waiting thread uses it, as gevent ties it to its first thread."""
+        poll = select.poll()
+        poll.register(self._fd, select.POLLIN)
+        return poll
+
+    def fileno(self) -> int:
+        """Return the descriptor through which the poller is woken, or -1 after close()."""
+        return self._fd
+
+    def wait(self, timeout_s: float) -> list[tuple[int, int]]:
+        """Return the descriptors that are ready, with their events. One of them may be the poller's own."""
+        self._asleep = True
+        events = self.poll.poll(0 if self._woken else timeout_s * 1000)
+        self._asleep = self._woken = False
+        if any(descriptor == self._fd for descriptor, _ in events):
+            with suppress(BlockingIOError):
+                os.read(self._fd, 8)  # resets the counter
+        return events
 
 
 def breathe() -> None:

@@ -4,9 +4,9 @@ A forked child shares every open file with its parent, and O_CLOEXEC acts only o
 copies, such as the worker of a process pool, would hold the data directory's lock and the ports even after
 the parent's death. A connection that the parent has closed would stay open.
 
-The child therefore replaces each registered descriptor with /dev/null. That releases the child's copy without
-an effect on the parent, unlike shutdown() or LOCK_UN. The descriptor's number stays in use, so the object
-that owns it cannot close an unrelated file later.
+The child therefore replaces each registered descriptor with a closed pipe. That releases the child's copy
+without an effect on the parent, unlike shutdown() or LOCK_UN. The descriptor's number stays in use, so the
+object that owns it cannot close an unrelated file later.
 """
 
 from __future__ import annotations
@@ -42,11 +42,12 @@ def _release_in_child() -> None:
     descriptors = [file.fileno() for file in _files]
     _files.clear()
 
-    null = os.open(os.devnull, os.O_RDWR)
+    pipe, writer = os.pipe()  # epoll refuses /dev/null, and gevent's libuv then aborts the process
+    os.close(writer)
     for descriptor in descriptors:
         if descriptor >= 0:
-            os.dup2(null, descriptor, inheritable=False)
-    os.close(null)
+            os.dup2(pipe, descriptor, inheritable=False)
+    os.close(pipe)
 
 
 os.register_at_fork(before=no_fork.acquire, after_in_parent=no_fork.release, after_in_child=_release_in_child)

@@ -1,4 +1,4 @@
-# `make help` lists the targets. Each target works on a fresh Debian 12 machine with Python 3.14 or newer.
+# `make help` lists the targets. Each target works on a fresh Debian 12 machine with Python 3.14.5 or newer.
 
 PYTHON ?= python3
 STAND_IN_PYTHON ?= /usr/bin/python3
@@ -22,8 +22,8 @@ setup: $(STAMP) $(STAND_IN_STAMP)  ## create .venv, and install all packages of 
 
 # Without python3-venv, Debian leaves a .venv that lacks pip, so that is recreated.
 $(BIN)/pip:
-	@$(PYTHON) -c 'import sys; sys.exit(sys.version_info < (3, 14))' || { \
-	  echo "super node needs Python 3.14 or newer, but $(PYTHON) is older or missing; try: make PYTHON=python3.15 …" >&2; exit 1; }
+	@$(PYTHON) -c 'import sys; sys.exit(sys.version_info < (3, 14, 5))' || { \
+	  echo "super node needs Python 3.14.5 or newer, but $(PYTHON) is older or missing; try: make PYTHON=python3.15 …" >&2; exit 1; }
 	@$(PYTHON) -c 'import ensurepip, venv' 2>/dev/null || { \
 	  echo "Python cannot create virtual environments here. On Debian: sudo apt-get install -y python3-venv" >&2; exit 1; }
 	$(PYTHON) -m venv --clear $(VENV)

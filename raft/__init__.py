@@ -13,6 +13,13 @@ from typing import TYPE_CHECKING
 if "." not in __name__ and sys.platform != "linux":
     raise ImportError(f"{__name__} requires Linux, but this system is {sys.platform}", name=__name__)
 
+# The futures, the pollers and the encoding of a state depend on the global interpreter lock.
+if "free-threading" in sys.version:
+    raise ImportError(
+        f"{__name__} does not support a free-threaded Python, such as {sys.executable}: use the default build",
+        name=__name__,
+    )
+
 __all__ = [
     "CallFuture",
     "CommandError",

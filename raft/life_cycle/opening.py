@@ -22,7 +22,7 @@ from ..storage.diverged import mark_diverged, refuse_if_diverged
 from ..storage.errors import DivergedError
 from ..storage.identity import Identity
 from ..storage.node_storage import NodeStorage
-from ..system.hosts import is_patched_by_gevent
+from ..system.hosts import is_patched_by_gevent, is_uwsgi_parent
 from ..version import PACKAGE
 from ..worker.loop import Loop
 from ..worker.startup import founding_configuration, servers_of
@@ -54,12 +54,7 @@ def open_node(
     loop: Loop, disk: Disk, on_fatal: OnFatal, opened: ExitStack
 ) -> tuple[PeerNetwork, ConfirmedFile]:
     """Open the data directory, create the network, and build the loop on both. `opened` closes them."""
-    if is_patched_by_gevent():
-        raise RuntimeError(
-            f"node {loop.node_id} needs real threads, but gevent has patched this process. Run the node in a "
-            "process of its own, as `super-raft serve` does, and use a RaftClient here"
-        )
-
+    _check_host(loop.node_id)
     application = loop.application
     certificates = application.services.prepare()
     storage = _open_storage(loop.settings, loop.node_id, disk, application.mode)
@@ -85,6 +80,15 @@ def open_node(
 
     application.services.open(network, opened)
     return network, confirmed
+
+
+def _check_host(node_id: int) -> None:
+    """Raise RuntimeError if a node's threads cannot run in this process."""
+    fix = "Run the node in a process of its own, as `super-raft serve` does, and use a RaftClient here"
+    if is_patched_by_gevent():
+        raise RuntimeError(f"node {node_id} needs real threads, but gevent has patched this process. {fix}")
+    if is_uwsgi_parent():
+        raise RuntimeError(f"the threads of node {node_id} would hang the workers that uWSGI forks. {fix}")
 
 
 def _open_storage(settings: Settings, node_id: int, disk: Disk, mode: Mode) -> NodeStorage:

@@ -55,6 +55,8 @@ def test_no_thread_outlasts_a_call_before_uwsgi_forks(
     assert client_threads() <= before
     with pytest.raises(RuntimeError, match="uWSGI"):
         client.watch(None, seen=["a"])
+    with pytest.raises(RuntimeError, match="uWSGI"):
+        nodes.start(2)
 
     vars(uwsgi).update(masterpid=os.getppid, worker_id=lambda: 1)
     watch = client.watch(None, seen=["a"])

@@ -56,7 +56,7 @@ from .services import AdapterServices
 
 log = logging.getLogger(__name__)
 
-ENTRY_RESULT_BYTES: Final = 1 << 20  # the target size of one entry's results; the hard limit is 8 MiB
+ENTRY_RESULT_BYTES: Final = 1 << 20  # the target size of one entry's results
 LOG_CACHE_BYTES: Final = 4 << 20  # small, because the memory belongs to the user's program
 
 
@@ -99,6 +99,7 @@ class Adapter(Application):
         self.schema = self._codec.schema
         self.log_cache_bytes = LOG_CACHE_BYTES
         self.uses_sessions_on_leader = True  # the leader's own commands are resent after a failover too
+        self.pages_replies = True
         self.serves_raft_clients = True
         self.calls = Calls(
             f"node {raft.node_id}",

@@ -42,6 +42,10 @@ class Application:
         # failover. If True, the leader does the same. If False, the uncommitted writes of the leader's own
         # clients fail with INDETERMINATE when its leadership ends.
         self.uses_sessions_on_leader = False
+        # If True, the replies to one Forward may arrive in pages (raft/worker/forwarded.py). The machine's
+        # sessions must then have overflows, each of this node's own requests must be one command, and each
+        # reply must fit into a frame.
+        self.pages_replies = False
         # The application's own peer messages. A subclass of Pong among them adds to the Figures in a Pong.
         self.message_types: MessageTypes = ()
         self.schema = FIRST_SCHEMA  # sent in each Pong: see raft/machine/upgrades.py

@@ -28,8 +28,8 @@ class Target(Enum):
     # A leadership transfer. It is routed like LEADER. But a follower that has forwarded it replies OK as soon
     # as the leader has changed, because the old leader's reply may never arrive.
     TRANSFER = auto()
-    # This node's log, for a write that its sender has put into a session. The sender resends it, so a node
-    # that is not the leader refuses it at once.
+    # The leader's log, for a write that its sender has put into a session. The sender resends it, so a node
+    # relays it at most once, and refuses it at once if there is no leader.
     LOG = auto()
 
 

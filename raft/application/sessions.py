@@ -10,6 +10,11 @@ resends a sequence number once it has used the next one, so its session stores o
 number. At most MAX_FORWARDED_BYTES of those replies are stored. The first execution returns all replies, but
 a retry gets an error in place of each reply that did not fit.
 
+If `Limits.overflow_bytes` is set, the replies that did not fit are kept beside the session as its *overflow*,
+so a retry gets them too. The overflow does not count towards the table's size, and decides nothing about what
+is executed or expires. It may therefore differ between nodes. While all overflows exceed that limit, the
+oldest are dropped, except those that were used within OVERFLOW_MS: their senders may still be fetching them.
+
 An application may offer sessions with other names to its clients, through recall() and keep(). Such a session
 stores the replies for its KEPT_REPLIES highest sequence numbers, each up to MAX_STORED_REPLY_BYTES. Once it
 has that many, a number below all of them is refused, because its command may have run already.
@@ -51,6 +56,7 @@ IDLE_MS = 60 * 60 * 1000
 MAX_TOMBSTONES = 1_000_000  # at most about 100 MB
 TOMBSTONE_MS = 30 * 24 * 60 * 60 * 1000
 MAX_NAME_BYTES = 128
+OVERFLOW_MS = 60 * 1000
 
 # The memory overhead of Python's objects for one session and for one stored reply, in bytes.
 SESSION_COST = 500
@@ -79,6 +85,7 @@ class Limits(msgspec.Struct, frozen=True):
     tombstones: int = MAX_TOMBSTONES
     tombstone_ms: int = TOMBSTONE_MS
     forwarded_bytes: int = MAX_FORWARDED_BYTES
+    overflow_bytes: int = 0  # if not 0, each reply of a node's session must be bytes
 
 
 class Session(msgspec.Struct, array_like=True, gc=False):
@@ -90,13 +97,14 @@ class Session(msgspec.Struct, array_like=True, gc=False):
     answers: dict[int, bytes] = {}
 
 
-class SavedSessions(msgspec.Struct):
+class SavedSessions(msgspec.Struct, omit_defaults=True):
     """The content of a SessionTable, for a snapshot."""
 
     by_name: dict[bytes, Session]
     taken_bytes: int
     tombstones: list[int]
     hours: list[list[int]]  # when the tombstones were added: see SessionTable.hours
+    overflows: dict[bytes, dict[int, bytes]] = {}  # release 0.14.0 ignores this field
 
 
 def is_node_session(name: bytes) -> bool:
@@ -112,7 +120,16 @@ def batch_fingerprint(encoded_commands: bytes) -> bytes:
 class SessionTable:
     """All sessions, and the tombstones of the expired sessions."""
 
-    __slots__ = ("_limits", "_tombstone_set", "by_name", "hours", "taken_bytes", "tombstones")
+    __slots__ = (
+        "_limits",
+        "_overflow_bytes",
+        "_overflows",
+        "_tombstone_set",
+        "by_name",
+        "hours",
+        "taken_bytes",
+        "tombstones",
+    )
 
     def __init__(self, limits: Limits | None = None) -> None:
         self._limits = limits or Limits()
@@ -122,6 +139,9 @@ class SessionTable:
         self._tombstone_set: set[int] = set()  # the same hashes, for lookups
         # The ages of `tombstones`, in the same order: pairs of [hour since the epoch, number of tombstones].
         self.hours: deque[list[int]] = deque()
+        # By the session's name, the oldest first: each reply that is not stored, by its position.
+        self._overflows: dict[bytes, dict[int, bytes]] = {}
+        self._overflow_bytes = 0
 
     def __len__(self) -> int:
         return len(self.by_name)
@@ -148,6 +168,8 @@ class SessionTable:
         Return None if the number is new. The caller must then execute the command and call keep(). Raise
         RefusedError if the command must not be executed."""
         self._remove_expired(at_ms)
+        if self._overflow_bytes > self._limits.overflow_bytes:
+            self._drop_idle_overflows(name, at_ms)
 
         session = self.by_name.get(name)
         if session is not None and at_ms - session.last_ms >= self._limits.idle_ms:
@@ -169,16 +191,21 @@ class SessionTable:
             raise RefusedError(_OTHER_COMMAND)
         if len(kept) == FINGERPRINT_BYTES:  # only the fingerprint was stored, because the reply was too large
             raise RefusedError(_NOT_KEPT)
-        return (unpack(kept[FINGERPRINT_BYTES:]),)
+
+        reply = unpack(kept[FINGERPRINT_BYTES:])
+        if name in self._overflows and isinstance(reply, list):
+            for position, large_reply in self._overflows[name].items():
+                reply[position] = large_reply
+        return (reply,)
 
     def keep(self, name: bytes, number: int, fingerprint: bytes, reply: Reply, at_ms: int) -> None:
         """Store a reply after recall() has returned None. Other sessions may expire to make room."""
-        packed = pack(reply)
         if is_node_session(name) and isinstance(reply, list):
-            if len(packed) > self._limits.forwarded_bytes:
-                packed = _encode(_pack_within_limit(reply, self._limits.forwarded_bytes))
-        elif len(packed) > MAX_STORED_REPLY_BYTES:
-            packed = b""
+            packed = self._pack_forwarded(name, reply)
+        else:
+            packed = pack(reply)
+            if len(packed) > MAX_STORED_REPLY_BYTES:
+                packed = b""
 
         session = self.by_name.get(name)
         if session is None:
@@ -202,8 +229,24 @@ class SessionTable:
             self._expire(next(iter(self.by_name)), at_ms)
 
     def save(self) -> SavedSessions:
-        """Return the content. Encode it before the table changes, because it is not a deep copy."""
-        return SavedSessions(dict(self.by_name), self.taken_bytes, list(self.tombstones), list(self.hours))
+        """Return the content. Encode it before the table changes, because it is not a deep copy.
+
+        It has only the newest overflows that fit into their limit, because it is encoded in one piece."""
+        overflows: list[tuple[bytes, dict[int, bytes]]] = []
+        room = self._limits.overflow_bytes
+        for name, overflow in reversed(self._overflows.items()):
+            size = _size_of(overflow)
+            if size <= room:
+                room -= size
+                overflows.append((name, overflow))
+
+        return SavedSessions(
+            dict(self.by_name),
+            self.taken_bytes,
+            list(self.tombstones),
+            list(self.hours),
+            dict(reversed(overflows)),
+        )
 
     def restore(self, saved: SavedSessions) -> None:
         """Replace the content with a result of save()."""
@@ -211,11 +254,39 @@ class SessionTable:
         self.taken_bytes = saved.taken_bytes
         self.tombstones = deque(saved.tombstones)
         self.hours = deque(saved.hours)
+        self._overflows = dict(saved.overflows)
         self.rebuild_derived()
 
     def rebuild_derived(self) -> None:
         """Complete a table whose public attributes have been read from a snapshot."""
         self._tombstone_set = set(self.tombstones)
+        self._overflow_bytes = sum(map(_size_of, self._overflows.values()))
+
+    def _pack_forwarded(self, name: bytes, replies: list[Any]) -> bytes:
+        """Return what a node's session stores of these replies, and replace its overflow."""
+        limit = self._limits.forwarded_bytes
+        has_overflows = self._limits.overflow_bytes > 0
+        if name in self._overflows:
+            self._drop_overflow(name)
+        if not has_overflows or sum(map(len, replies)) <= limit:  # pack() could copy gigabytes
+            packed = pack(replies)
+            if len(packed) <= limit:
+                return packed
+
+        fitting, overflow = _pack_within_limit(replies, limit)
+        if has_overflows:
+            self._overflows[name] = overflow
+            self._overflow_bytes += _size_of(overflow)
+        return _encode(fitting)
+
+    def _drop_idle_overflows(self, used_name: bytes, at_ms: int) -> None:
+        for name in list(self._overflows):
+            is_idle = name != used_name and at_ms - self.by_name[name].last_ms >= OVERFLOW_MS
+            if is_idle and self._overflow_bytes > self._limits.overflow_bytes:
+                self._drop_overflow(name)
+
+    def _drop_overflow(self, name: bytes) -> None:
+        self._overflow_bytes -= _size_of(self._overflows.pop(name, {}))
 
     def _remove_expired(self, at_ms: int) -> None:
         """Remove a limited number of expired sessions and tombstones."""
@@ -239,6 +310,7 @@ class SessionTable:
     def _expire(self, name: bytes, at_ms: int) -> None:
         """Replace a session with a tombstone."""
         self.taken_bytes -= self.by_name.pop(name).size
+        self._drop_overflow(name)
         tombstone = _hash(name)
         if tombstone not in self._tombstone_set:
             self._add_tombstones(at_ms // _HOUR_MS, [tombstone])
@@ -261,6 +333,10 @@ class SessionTable:
 
 def _max_replies(name: bytes) -> int:
     return 1 if is_node_session(name) else KEPT_REPLIES
+
+
+def _size_of(overflow: dict[int, bytes]) -> int:
+    return sum(map(len, overflow.values()))
 
 
 def _hash(name: bytes) -> int:
@@ -287,19 +363,22 @@ def unpack(data: bytes) -> Reply:
     return reply
 
 
-def _pack_within_limit(replies: list[Reply], max_bytes: int) -> list[Any]:
-    """Pack the replies that fit into max_bytes, and mark the other replies as lost."""
+def _pack_within_limit(replies: list[Reply], max_bytes: int) -> tuple[list[Any], dict[int, Any]]:
+    """Return the packed replies, with a marker for each that does not fit, and those replies by position."""
     # Reserve a _LOST value for every reply. The 2 extra values cover the array's header of at most 5 bytes.
     room = max_bytes - _LOST_BYTES * (len(replies) + 2)
     fitting: list[Any] = []
-    for reply in replies:
-        packed = pack(reply)
+    others: dict[int, Any] = {}
+    for position, reply in enumerate(replies):
+        # Bytes that are too long already are not copied.
+        packed = reply if isinstance(reply, bytes) and len(reply) > room else pack(reply)
         if len(packed) <= room:
             room -= len(packed)
             fitting.append(msgspec.Raw(packed))
         else:
             fitting.append(msgspec.msgpack.Ext(_LOST, b""))
-    return fitting
+            others[position] = reply
+    return fitting, others
 
 
 def _to_msgpack_value(reply: Reply) -> Any:

@@ -5,7 +5,9 @@ message, and give it a default.
 
 A client connects to every member. Each node sends a Lease and a View at once, and a new View whenever that
 changes. The client sends its calls to the node that leads in the highest term. It therefore learns of a
-failover from the new leader, even if the old leader is frozen, and needs no heartbeats.
+failover from the new leader, even if the old leader is frozen, and needs no heartbeats. If the leader is
+unreachable or silent, the client sends its calls to a Raft follower. That node serves the reads itself, and
+relays the other calls to the leader.
 
 Every Write and Ask gets exactly one Reply or Refusal, unless the connection ends.
 """
@@ -44,6 +46,7 @@ class Write(msgspec.Struct, frozen=True, array_like=True, tag="w"):
     commands: Annotated[list[bytes], Meta(min_length=1, max_length=MAX_ENTRY_COMMANDS)]
     timeout_ms: TimeoutMs  # how long the client may still resend them
     is_typed: bool = False  # the client's machine has types
+    received: int | None = None  # as in Forward (raft/peers/messages.py)
 
 
 class Ask(msgspec.Struct, frozen=True, array_like=True, tag="a"):
@@ -70,11 +73,13 @@ class View(msgspec.Struct, frozen=True, array_like=True, tag="v"):
 
     leads_term: int  # the term in which the node is the leader, or 0 if it is not
     members: tuple[Server, ...]
-    cluster_id: str = ""  # known to be committed; a node sets `leads_term` only together with it
+    cluster_id: str = ""  # known to be committed; a node sets either term only together with it
+    # For a Raft follower that is in contact with its leader and relays writes: that leader's term.
+    follows_term: int = 0
 
 
 class Reply(msgspec.Struct, frozen=True, array_like=True, tag="r"):
-    """One encoded reply for each command (replies.py)."""
+    """One encoded reply for each command (raft/values/replies.py), or a page of them, as in ForwardReply."""
 
     request_id: int
     replies: list[bytes]

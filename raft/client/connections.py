@@ -186,6 +186,7 @@ class Connections:
                 self._adopt(node_id, connection)
 
     def _read(self, node_id: int) -> None:
+        self._dispatcher.heard(node_id, self._clock.monotonic_ms())
         try:
             for payload in self._links[node_id].channel.read(self._buffer):
                 message = decode_server_message(payload)

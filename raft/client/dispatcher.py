@@ -3,10 +3,15 @@
 The commands of propose() travel in *batches*. One batch is in flight at a time, and the commands that arrive
 meanwhile form the next one. A batch has a session and a sequence number, by which the cluster recognizes it.
 Each transmission is a *copy*, and any number of copies run only once. The batch's commands have certainly not
-run only if every copy was refused. raft/worker/forwarding.py does the same for a Raft follower.
+run only if every copy was refused. If a reply has only a *page* of the results, another copy fetches the next
+page. raft/worker/forwarding.py does the same for a Raft follower.
 
-A query or a watch changes nothing, so it is simply sent to each new leader. A change of the members has no
-session, so it is sent again only after a refusal.
+The *route* is the node that gets the calls. That is the leader, unless it is unreachable or *silent*: it owes
+a reply, and has sent nothing for SILENT_MS. A Raft follower that is in contact with the leader then takes its
+place. A node is silent only until it sends something, and it owes a reply, so the calls return by themselves.
+
+A query or a watch changes nothing, so it is simply sent to each new route. A change of the members has no
+session, so it is sent again only after a refusal. It therefore waits until the route shows that it is alive.
 
 raft/calls/client_messages.py describes the messages. Times are monotonic ms.
 """
@@ -31,6 +36,7 @@ from ..application.request import NEVER, Target
 from ..calls.calls import HOW_TO_UPGRADE, Call
 from ..calls.client_messages import (
     MAX_TIMEOUT_MS,
+    REPORT,
     Ask,
     ClientMessage,
     Lease,
@@ -40,7 +46,7 @@ from ..calls.client_messages import (
     View,
     Write,
 )
-from ..calls.requests import TYPED_PROTOCOL, CommandWeight
+from ..calls.requests import TYPED_PROTOCOL, WATCH, CommandWeight
 from ..core.configuration import Server
 from ..core.invariants import ProtocolViolation
 from ..peers.frames import DECODE_ERRORS
@@ -49,6 +55,9 @@ from ..worker.forwarding import MAX_JOINED_BYTES
 from ..worker.housekeeping import HOUSEKEEPING_MS
 from ..worker.requests import LAST_RETRY_MS, RETRY_MS
 from ..worker.writes import MAX_ENTRY_COMMANDS
+
+SILENT_MS = 1000.0
+ALIVE_MS: Final = 100.0  # a node that has sent something this recently gets a change of the members at once
 
 _NO_VIEW: Final = View(0, ())
 _INVALID_REPLY: Final = Unavailable("CLUSTERDOWN the reply is invalid: run one release on nodes and clients")
@@ -64,6 +73,27 @@ class _Node:
         self.number = 0  # the session's latest sequence number
         self.asked: dict[int, Call] = {}  # the calls of the Asks without a reply, by request id
         self.asked_calls: set[Call] = set()  # the same calls
+        self.owed: set[int] = set()  # the request ids without a reply, except those of waiting watches
+        self.owes_since_ms = 0.0  # since when `owed` is not empty
+        self.heard_ms = 0.0  # when its latest bytes have arrived
+        self.is_silent = False
+        self.probe_id = 0  # the request id of the latest probe
+
+    def term(self) -> int:
+        """Return the term of the leader that this node is or follows, or 0 if it cannot serve calls."""
+        return self.view.leads_term or self.view.follows_term
+
+    def owe(self, request_id: int, now: float) -> None:
+        """Expect a prompt reply to this request."""
+        if not self.owed:
+            self.owes_since_ms = now
+        self.owed.add(request_id)
+
+    def silent_from_ms(self) -> float:
+        """Return when the node becomes silent, unless something arrives."""
+        if self.is_silent or not self.owed:
+            return NEVER
+        return max(self.owes_since_ms, self.heard_ms) + SILENT_MS
 
 
 class _Batch:
@@ -74,7 +104,8 @@ class _Batch:
         self.session = session
         self.number = number
         self.awaited: dict[int, int] = {}  # the request id of each copy without a reply, by node id
-        self.is_in_doubt = False  # a copy may have run, and will get no reply that tells
+        self.may_have_run = False  # because of a copy that is not awaited any more
+        self.received = 0  # how many of the calls have got their replies
 
 
 class Dispatcher:
@@ -87,7 +118,7 @@ class Dispatcher:
         self._send = send
         self._command_weight = command_weight
         self._nodes: dict[int, _Node] = {}  # those that are connected
-        self._leader: _Node | None = None
+        self._route: _Node | None = None
         self._cluster_id = ""  # of its first leader; another cluster could have older values
         self._open: dict[Call, Error | None] = {}  # all calls that have not ended, with their last refusals
         self._commands: deque[Call] = deque()  # for the next batch
@@ -100,12 +131,13 @@ class Dispatcher:
         self._expires_ms = NEVER  # no open call has an earlier deadline
 
     def has_leader(self) -> bool:
-        """Return whether a connected node leads."""
-        return self._leader is not None
+        """Return whether the calls go directly to a leader."""
+        return self._route is not None and self._route.view.leads_term != 0
 
     def members(self) -> list[Server]:
         """Return the members according to the leader, or without a leader, according to any node."""
-        nodes = self._nodes.values() if self._leader is None else [self._leader]
+        route = self._route
+        nodes = [route] if route is not None and self.has_leader() else list(self._nodes.values())
         return [server for node in nodes for server in node.view.members]
 
     # --- events ---------------------------------------------------------------------------------------
@@ -127,16 +159,24 @@ class Dispatcher:
         batch = self._batch
         if batch is not None and node_id in batch.awaited:
             del batch.awaited[node_id]
-            batch.is_in_doubt = True
+            batch.may_have_run = True
         for call in node.asked.values():
             if call.writes:
                 self._give_up(call)  # with INDETERMINATE
-        self._choose_leader()
+        self._choose_route()
+
+    def heard(self, node_id: int, now: float) -> None:
+        """Note that bytes have arrived from a node. On a slow link, one message may take long."""
+        node = self._nodes[node_id]
+        node.heard_ms = now
+        if node.is_silent:
+            node.is_silent = False
+            self._choose_route()
 
     def receive(self, node_id: int, message: ServerMessage, now: float) -> None:
         """Handle a node's message. Raise ProtocolViolation if no correct node sends it."""
+        self.heard(node_id, now)
         node = self._nodes[node_id]
-        batch = self._batch
         if isinstance(message, Lease):
             if not 0 <= message.number < 2**63:
                 raise ProtocolViolation(f"a session that begins at the number {message.number}")
@@ -144,16 +184,8 @@ class Dispatcher:
             node.number = message.number
         elif isinstance(message, View):
             self._on_view(node, message)
-        elif batch is not None and batch.awaited.get(node_id) == message.request_id:
-            if isinstance(message, Reply):
-                self._finish_batch(batch, message)
-            else:
-                del batch.awaited[node_id]
-                self._on_batch_refusal(batch, message, now)
-        elif message.request_id in node.asked:
-            self._on_ask_reply(node, message, now)
-        elif isinstance(message, Refusal) and message.request_id == 0:
-            self.problems[node_id] = f"node {node_id}: {message.error.partition(' ')[2]}"
+        else:
+            self._on_reply(node, message, now)
 
     def advance(self, now: float) -> float:
         """End the late calls, and send what is due. Return when to call this again, if nothing arrives."""
@@ -165,17 +197,21 @@ class Dispatcher:
             for call in reversed(held):
                 self._queue_of(call).appendleft(call)
 
-        due_ms = min(self._expires_ms, self._retry_ms) if self._held else self._expires_ms
-        leader = self._leader
-        if leader is None:
-            return due_ms
+        while self._route is not None and now >= self._route.silent_from_ms():
+            self._route.is_silent = True
+            self._choose_route()
 
-        while self._asks:
-            self._send_ask(leader, self._asks.popleft(), now)
-        if now >= self._batch_retry_ms:
-            self._send_batch(leader, now)
-            return due_ms
-        return min(due_ms, self._batch_retry_ms)
+        due_ms = self._expires_ms
+        route = self._route
+        if route is not None:
+            while self._asks:
+                self._send_ask(route, self._asks.popleft(), now)
+            if now >= self._batch_retry_ms:
+                self._send_batch(route, now)
+            else:
+                due_ms = min(due_ms, self._batch_retry_ms)
+            due_ms = min(due_ms, route.silent_from_ms())
+        return min(due_ms, self._retry_ms) if self._held else due_ms
 
     def give_up_all(self, refusal: Error) -> None:
         """End all calls, with INDETERMINATE if they may have run."""
@@ -190,7 +226,7 @@ class Dispatcher:
 
     def _on_view(self, node: _Node, view: View) -> None:
         node.view = view
-        if view.leads_term and not self._cluster_id:
+        if node.term() and not self._cluster_id:
             self._cluster_id = view.cluster_id
         if self._cluster_id and view.cluster_id not in ("", self._cluster_id):
             node.view = _NO_VIEW
@@ -198,51 +234,72 @@ class Dispatcher:
                 f"node {node.node_id} belongs to another cluster than the one that this client has used, as "
                 "after a restore: restart the program, or create a new client"
             )
-        self._choose_leader()
+        self._choose_route()
 
-    def _choose_leader(self) -> None:
-        """Follow the node that leads in the highest term. A new leader gets all open reads."""
-        leaders = [node for node in self._nodes.values() if node.view.leads_term]
-        leader = max(leaders, key=lambda node: node.view.leads_term, default=None)
-        if leader is self._leader:
+    def _choose_route(self) -> None:
+        """Choose the best of the nodes that can serve calls. A new route gets all open reads."""
+        route = max([node for node in self._nodes.values() if node.term()], key=self._rank, default=None)
+        if route is self._route:
             return
 
-        self._leader = leader
+        self._route = route
         self._batch_retry_ms = 0.0
         controls = [call for call in self._asks if call.writes]
         self._asks = deque(controls + [call for call in self._open if not call.writes])
 
-    def _send_ask(self, leader: _Node, call: Call, now: float) -> None:
-        if call.done or call in leader.asked_calls:
-            return
-        self._last_request_id += 1
-        leader.asked[self._last_request_id] = call
-        leader.asked_calls.add(call)
-        call.may_have_run = call.writes
-        self._send(leader.node_id, Ask(self._last_request_id, call.commands[0], _timeout_ms([call], now)))
+    def _rank(self, node: _Node) -> tuple[bool, int, bool, bool]:
+        return not node.is_silent, node.term(), node.view.leads_term != 0, node is self._route
 
-    def _send_batch(self, leader: _Node, now: float) -> None:
-        """Send the leader a copy of the batch in flight, unless it has one, or else the next batch."""
+    def _send_ask(self, route: _Node, call: Call, now: float) -> None:
+        if call.done or call in route.asked_calls:
+            return
+        if call.writes and now - route.heard_ms > ALIVE_MS:
+            self._probe(route, now)
+            self._hold(call, now)
+            return
+
+        self._last_request_id += 1
+        route.asked[self._last_request_id] = call
+        route.asked_calls.add(call)
+        command = call.commands[0]
+        if command[0] != WATCH or not command[2]:  # a watch with a fingerprint waits for a change
+            route.owe(self._last_request_id, now)
+        call.may_have_run = call.writes
+        self._send(route.node_id, Ask(self._last_request_id, command, _timeout_ms([call], now)))
+
+    def _probe(self, route: _Node, now: float) -> None:
+        """Have the node send something. It replies to REPORT at once, even without a majority."""
+        if route.probe_id not in route.owed:
+            self._last_request_id += 1
+            route.probe_id = self._last_request_id
+            route.owe(route.probe_id, now)
+            self._send(route.node_id, Ask(route.probe_id, [REPORT], 0))
+
+    def _send_batch(self, route: _Node, now: float) -> None:
+        """Send the route a copy of the batch in flight, unless it has one, or else the next batch."""
         batch = self._batch
         if batch is None:
             calls = self._take_commands()
             if not calls:
                 return
-            leader.number += 1
-            batch = _Batch(calls, leader.session, leader.number)
+            route.number += 1
+            batch = _Batch(calls, route.session, route.number)
             self._batch = batch
-        if leader.node_id in batch.awaited:
+        if route.node_id in batch.awaited:
             return
 
         self._last_request_id += 1
-        batch.awaited[leader.node_id] = self._last_request_id
+        batch.awaited[route.node_id] = self._last_request_id
+        route.owe(self._last_request_id, now)
         for call in batch.calls:
             call.may_have_run = True
         commands = [call.commands[0][1] for call in batch.calls]
         is_typed = batch.calls[0].protocol == TYPED_PROTOCOL
         timeout_ms = _timeout_ms(batch.calls, now)
-        write = Write(self._last_request_id, batch.session, batch.number, commands, timeout_ms, is_typed)
-        self._send(leader.node_id, write)
+        write = Write(
+            self._last_request_id, batch.session, batch.number, commands, timeout_ms, is_typed, batch.received
+        )
+        self._send(route.node_id, write)
 
     def _take_commands(self) -> list[Call]:
         """Remove and return as many commands as fit into one log entry."""
@@ -258,13 +315,37 @@ class Dispatcher:
 
     # --- replies --------------------------------------------------------------------------------------
 
-    def _finish_batch(self, batch: _Batch, reply: Reply) -> None:
-        if len(reply.replies) != len(batch.calls):
+    def _on_reply(self, node: _Node, message: Reply | Refusal, now: float) -> None:
+        node.owed.discard(message.request_id)
+        batch = self._batch
+        if batch is not None and batch.awaited.get(node.node_id) == message.request_id:
+            if isinstance(message, Reply):
+                self._on_batch_reply(batch, message)
+            else:
+                del batch.awaited[node.node_id]
+                self._on_batch_refusal(batch, message, now)
+        elif message.request_id in node.asked:
+            self._on_ask_reply(node, message, now)
+        elif isinstance(message, Refusal) and message.request_id == 0:
+            self.problems[node.node_id] = f"node {node.node_id}: {message.error.partition(' ')[2]}"
+
+    def _on_batch_reply(self, batch: _Batch, reply: Reply) -> None:
+        """End the calls whose replies have arrived. If that is only a page, advance() fetches the next."""
+        replies = reply.replies
+        if len(replies) == len(batch.calls) and batch.received:  # release 0.14.0 knows no pages
+            replies = replies[batch.received :]
+        if not 0 < len(replies) <= len(batch.calls) - batch.received:
             raise ProtocolViolation(f"{len(reply.replies)} replies to {len(batch.calls)} commands")
-        self._batch = None
+
         self._command_weight.value = max(1, reply.command_weight)
-        for position, call in enumerate(batch.calls):
-            self._end(call, reply.replies[position])
+        for encoded in replies:
+            self._end(batch.calls[batch.received], encoded)
+            batch.received += 1
+        if batch.received == len(batch.calls):
+            self._batch = None
+        else:
+            batch.may_have_run = True
+            batch.awaited.clear()  # the other copies' pages would begin at an earlier position
 
     def _end(self, call: Call, reply: bytes) -> None:
         """End the call with its reply, or with an error if the reply cannot be decoded."""
@@ -278,8 +359,8 @@ class Dispatcher:
         error = decode_error(refusal.error)
         has_lost_session = isinstance(error, SessionRefused)
         if isinstance(error, Indeterminate):
-            batch.is_in_doubt = True
-        if batch.is_in_doubt or batch.awaited:
+            batch.may_have_run = True
+        if batch.may_have_run or batch.awaited:
             self._batch_retry_ms = now + RETRY_MS
             if has_lost_session:  # the stored replies are gone, so no retry can tell whether a copy has run
                 self._batch = None
@@ -361,18 +442,23 @@ class Dispatcher:
     def _give_up(self, call: Call) -> None:
         if call in self._open:
             refusal = self._open.pop(call)
-            call.give_up(
-                refusal if refusal is not None and self._leader is not None else self._why_no_reply()
-            )
+            call.give_up(refusal if refusal is not None and self._route is not None else self._why_no_reply())
 
     def _why_no_reply(self) -> Error:
-        if self._leader is not None:
-            return Unavailable(f"CLUSTERDOWN node {self._leader.node_id}, the leader, did not reply in time")
+        route = self._route
+        if route is not None and self.has_leader():
+            return Unavailable(f"CLUSTERDOWN node {route.node_id}, the leader, did not reply in time")
 
         states = dict(self.problems)
-        for node_id in self._nodes:
-            states.setdefault(node_id, f"node {node_id} is running, but does not lead")
+        for node_id, node in self._nodes.items():
+            state = "does not reply" if node.is_silent else "is running, but does not lead"
+            states.setdefault(node_id, f"node {node_id} {state}")
         details = "; ".join([states[node_id] for node_id in sorted(states)]) or "no node has replied"
+        if route is not None:
+            return Unavailable(
+                f"CLUSTERDOWN neither the leader nor its Raft follower, node {route.node_id}, replied in "
+                f"time: {details}"
+            )
         return Unavailable(
             f"CLUSTERDOWN no leader was found in time, which needs a majority of the nodes: {details}"
         )

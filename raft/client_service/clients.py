@@ -62,7 +62,8 @@ from ..worker.access import NodeAccess
 from ..worker.forwarded import MAX_REPLY_BYTES, OnceRequest, request_in
 from .leases import QUARANTINE_MS, Leases
 
-MAX_PENDING_BYTES: Final = 16 << 20  # of one client's commands without a reply
+MAX_PENDING_BYTES: Final = 16 << 20  # of one client's commands without a reply, apart from its watches
+MAX_WATCH_BYTES: Final = 32 << 20  # of its watches, which may wait for long: 20,000 with questions of 1 KB
 REQUEST_COST: Final = 600  # about the memory of a pending request, apart from its commands
 SMALL_REPLY_BYTES: Final = 256  # such a reply is hardly larger than a refusal
 
@@ -104,7 +105,8 @@ class Client:
         self.resends_until = 0.0  # the latest deadline of its writes
         self.has_left = False  # it has said goodbye
         self.pending: dict[int, tuple[Request, int]] = {}  # by request id: the request and its cost in bytes
-        self.pending_bytes = 0
+        self.pending_bytes = 0  # the sum of those costs
+        self.watch_bytes = 0  # the watches' part of that sum
         self.snapshot: RawReader | None = None  # the file that it downloads
 
 
@@ -187,14 +189,16 @@ class ClientService:
         self._leases.take_back(client.lease, free_ms)
 
     def publish_view(self) -> None:
-        """Send all clients a new View if the leadership or the members have changed."""
+        """Send all clients a new View if the leader, the contact with it or the members have changed."""
         raft = self._raft
         leads_term = raft.term if raft.leads and raft.cluster_id else 0
-        if leads_term == self._view.leads_term and raft.configuration is self._viewed_configuration:
+        follows_term = raft.term if raft.follows and raft.cluster_id else 0
+        has_same_terms = leads_term == self._view.leads_term and follows_term == self._view.follows_term
+        if has_same_terms and raft.configuration is self._viewed_configuration:
             return
 
         self._viewed_configuration = raft.configuration
-        self._view = View(leads_term, raft.configuration.servers, raft.cluster_id)
+        self._view = View(leads_term, raft.configuration.servers, raft.cluster_id, follows_term)
         for client in self.clients:
             client.link.send(self._view)
 
@@ -212,7 +216,12 @@ class ClientService:
 
         values = message.commands if isinstance(message, Write) else message.command
         cost = REQUEST_COST + sum([len(value) for value in values])
-        if client.pending_bytes + cost > MAX_PENDING_BYTES:
+        is_watch = isinstance(message, Ask) and message.command[0] == WATCH
+        if is_watch:
+            room = MAX_WATCH_BYTES - client.watch_bytes
+        else:
+            room = MAX_PENDING_BYTES - (client.pending_bytes - client.watch_bytes)
+        if cost > room:
             client.link.send(Refusal(message.request_id, str(BUSY)))
             return None
 
@@ -225,6 +234,8 @@ class ClientService:
         request.own_deadline = deadline_ms
         client.pending[message.request_id] = (request, cost)
         client.pending_bytes += cost
+        if is_watch:
+            client.watch_bytes += cost
         return request
 
     def reply(self, client: Client, reply: ForwardReply) -> None:
@@ -234,6 +245,8 @@ class ClientService:
             return
         request, cost = pending
         client.pending_bytes -= cost
+        if request.commands[0][0] == WATCH:
+            client.watch_bytes -= cost
 
         if reply.error is None:
             client.link.send(Reply(reply.request_id, reply.replies, self.command_weight.value))
@@ -253,11 +266,13 @@ class ClientService:
 
         commands = [[APPLY, command] for command in message.commands]
         protocol = TYPED_PROTOCOL if message.is_typed else PROTOCOL
-        forward = Forward(message.request_id, protocol, commands, message.session, message.number)
+        forward = Forward(
+            message.request_id, protocol, commands, message.session, message.number, message.received
+        )
         send_reply = partial(self.reply, client)
         inner = request_in(forward, self._application, send_reply)
         if inner is None:
-            raise ProtocolViolation("the commands of one write are too large for a log entry")
+            raise ProtocolViolation("a write is too large for a log entry, or asks for a reply that it lacks")
         request = OnceRequest(forward, inner, send_reply)
         request.target = Target.LOG
         return request

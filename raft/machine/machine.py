@@ -46,10 +46,8 @@ log = logging.getLogger(__name__)
 
 UPGRADE: Final = b"UPGRADE"
 _RESTART_FIX: Final = "Correct the machine, and start the node again; no data is lost"
-# A session stores up to MAX_REPLY_BYTES of results, which is also the limit for the leader's reply to a
-# forwarded command. A command that is sent again after a failover therefore gets every result that its first
-# attempt could have returned.
-SESSION_LIMITS: Final = Limits(forwarded_bytes=MAX_REPLY_BYTES)
+# `forwarded_bytes` must never change, because the size of the stored results decides which session expires.
+SESSION_LIMITS: Final = Limits(forwarded_bytes=8 << 20, overflow_bytes=256 << 20)
 
 
 class AdaptedMachine(ReplicatedMachine):

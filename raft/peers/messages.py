@@ -77,10 +77,14 @@ class Forward(msgspec.Struct, frozen=True, array_like=True, tag="fw"):
     # instead of the state machine.
     session: bytes = b""
     number: int = 0
+    # How many replies the sender has already, or None if it fetches no pages (raft/worker/forwarded.py).
+    received: int | None = None
 
 
 class ForwardReply(msgspec.Struct, frozen=True, array_like=True, tag="fwr"):
     """The reply to Forward. It has either one encoded reply per command, or one error for all commands.
+
+    Fewer replies are a page, which begins at the position Forward.received.
 
     If `error` is set, `replies` is empty. The error's first word is its code (raft/application/failures.py).
     After INDETERMINATE, the commands may have been executed. Every other code means that this particular

@@ -258,6 +258,11 @@ class PeerNetwork:
             self._watch_writable(link)
         return accepted
 
+    def waiting_bytes(self, peer_id: int) -> int:
+        """Return how many bytes for the peer its socket has not accepted yet."""
+        link = self._outgoing.get(peer_id)
+        return 0 if link is None else len(link.outbox)
+
     def flush(self) -> None:
         """Send the messages that were batched."""
         while self._batched:

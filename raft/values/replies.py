@@ -26,6 +26,9 @@ from . import plain
 FAILED: Final = b"\xc1"  # no msgpack value begins with this byte
 MAX_TEXT: Final = 2000  # each string of a failure is cut to this many characters
 NONE: Final = plain.encode(None, "result")
+_NOT_KEPT: Final = (
+    "the results of its batch exceeded 8 MiB, and the leader runs release 0.14.0 or no longer has all of them"
+)
 
 # Takes a declared error's class name and content. Returns the exception, or None if the class is unknown.
 RebuildError = Callable[[str, bytes], Exception | None]
@@ -40,7 +43,7 @@ def encode_reply(reply: Reply) -> bytes:
     return NONE
 
 
-@lru_cache(maxsize=32)  # the leader encodes REPLY_TOO_LARGE in advance for every Forward
+@lru_cache(maxsize=32)  # the leader encodes REPLY_TOO_LARGE in advance for every Forward without pages
 def _encode_error(error: Error) -> bytes:
     code, _, text = error.partition(" ")
     return _failure([code, text])
@@ -112,9 +115,9 @@ def decode_failure(reply: bytes, *, is_command: bool, rebuild: RebuildError | No
         )
     # For propose(), ERR means that the command ran, but its result could not be encoded, stored or sent.
     if code == "ERR" and is_command:
-        problem = fields[2] if len(fields) > 2 else "the results of one log entry exceeded 8 MiB"
+        problem = fields[2] if len(fields) > 2 else _NOT_KEPT
         return ResultLostError(
-            f"the command was applied, so do not repeat it, but its result is lost: {problem}. Read the "
-            "result with query()"
+            f"the command was applied, so do not repeat it, but its result is lost: {problem}. If the state "
+            "still has the result, read it with query()"
         )
     return NotAppliedError(fields[1])

@@ -4,6 +4,11 @@ A Forward is the message with which a node passes its clients' commands to the l
 machine come with a *session* and a sequence number, which identify a resent Forward
 (raft/application/sessions.py). A *frame* is one message on a connection between nodes, and carries at most 16
 MiB.
+
+The replies to a Forward may exceed a frame. With Application.pages_replies, the leader then sends a *page*:
+as many replies as fit, and at least one. The sender fetches the next page with another copy of the Forward,
+which says how many replies it has received. Any later leader can serve that copy from the session. Otherwise,
+and if either node runs release 0.14.0, an error replaces each reply that does not fit.
 """
 
 from __future__ import annotations
@@ -25,7 +30,8 @@ MAX_COMMANDS = 4096  # in one Forward
 # The commands become one log entry. That entry must fit into a frame, even behind other entries in the same
 # AppendEntries.
 MAX_FORWARD_BYTES = 14 << 20
-MAX_REPLY_BYTES = 8 << 20  # for all replies to one Forward together: half of a frame
+MAX_REPLY_BYTES = 8 << 20  # for the replies in one ForwardReply, and for one result: half of a frame
+PAGE_BYTES = MAX_REPLY_BYTES
 _MAX_SEQUENCE_NUMBER = 2**63 - 1
 
 SendReply = Callable[[ForwardReply], object]
@@ -38,9 +44,16 @@ def request_in(message: Forward, application: Application, send_reply: SendReply
         return None
     if size_of(commands) > MAX_FORWARD_BYTES:
         return None
+    received = message.received
+    if received is not None and not 0 <= received < len(commands):
+        return None
 
     request = application.new_request(commands, message.protocol)
-    if request is not None:
+    if request is None:
+        return None
+    if received is not None and application.pages_replies:
+        request.on_done = partial(_send_page, send_reply, message.request_id, received)
+    else:
         (too_large,) = request.encode([REPLY_TOO_LARGE])
         request.on_done = partial(_send_replies, send_reply, message.request_id, too_large)
     return request
@@ -65,8 +78,8 @@ class OnceRequest(Request):
         once = [ONCE, message.session, b"%d" % message.number, encode_commands(inner.commands)]
         super().__init__([once], True, inner.protocol, inner.on_done)
         self.count = inner.count
+        self.message = message
         self._inner = inner
-        self._request_id = message.request_id
         self._send_reply = send_reply
 
     def weight(self) -> int:
@@ -83,9 +96,24 @@ class OnceRequest(Request):
 
     def fail(self, error: Error) -> None:
         """Fail the Forward as a whole, so that its sender can decide whether to send it again."""
+        self.pass_on([], str(error))
+
+    def pass_on(self, replies: list[bytes], error: str | None) -> None:
+        """End the request with the content of a ForwardReply."""
         if not self.done:
             self.done = True
-            self._send_reply(ForwardReply(self._request_id, [], str(error)))
+            self._send_reply(ForwardReply(self.message.request_id, replies, error))
+
+
+def _send_page(send_reply: SendReply, request_id: int, received: int, replies: list[bytes]) -> None:
+    end = received + 1
+    size = len(replies[received])
+    while end < len(replies):
+        size += len(replies[end])
+        if size > PAGE_BYTES:
+            break
+        end += 1
+    send_reply(ForwardReply(request_id, replies[received:end]))
 
 
 def _send_replies(send_reply: SendReply, request_id: int, too_large: bytes, replies: list[bytes]) -> None:

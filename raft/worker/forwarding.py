@@ -11,8 +11,13 @@ result is unknown. A refusal, such as "not the leader", closes a copy, because t
 nothing. A copy stays open after a broken connection, a missing reply, or the error INDETERMINATE, with which
 a leader reports that its log has the commands but that they may or may not be committed.
 
+If a reply has only a page of the results (raft/worker/forwarded.py), another copy fetches the next page. The
+commands are then known to have run, whatever happens to later copies.
+
 A *control* request, such as a membership change, is addressed to the leader and not to the state machine. It
 is sent alone and without a session, and is retried only after a refusal.
+
+A RaftClient's write has the client's session, and the client resends it. This node only *relays* each copy.
 
 To *hold* a request is to let it wait until a leader can accept it (raft/worker/requests.py).
 raft/worker/forwarded.py has the leader's side.
@@ -23,6 +28,8 @@ from __future__ import annotations
 import itertools
 from collections import deque
 from functools import partial
+
+from msgspec.structs import replace
 
 from ..application.application import Application
 from ..application.failures import (
@@ -60,6 +67,7 @@ class _Session:
         "name",
         "newest_id",
         "number",
+        "received",
         "requests",
         "retry_at",
     )
@@ -69,6 +77,7 @@ class _Session:
         self.number = 0  # the sequence number of the current Forward
         self.requests: list[Request] = []
         self.commands: list[list[bytes]] = []  # the commands of `requests`
+        self.received = 0  # how many of them have got their replies in pages
         self.copies: dict[int, int] = {}  # the receiving node of each open copy, by request id
         self.newest_id = 0  # the request id of the newest copy
         self.awaits_reply = False  # the newest copy may still get a reply; if not, another copy is sent
@@ -80,8 +89,13 @@ class _Session:
         self.number += 1
         self.requests = requests
         self.commands = [command for request in requests for command in request.commands]
+        self.received = 0
         self.awaits_reply = False
         self.last_attempt = None
+
+    def may_have_run(self) -> bool:
+        """Return whether a copy is open, or a page has arrived."""
+        return bool(self.copies) or self.received > 0
 
 
 class Forwarding:
@@ -110,7 +124,8 @@ class Forwarding:
         self._proposals = proposals  # receives this node's own Forwards while it is the leader
         self._network = network
         self._ids = itertools.count(first_request_id)
-        self._controls: dict[int, tuple[int, Request]] = {}  # by request id: the leader and the request
+        # The control requests and the relayed copies, by request id: the leader and the request.
+        self._controls: dict[int, tuple[int, Request]] = {}
         self._origin = origin
         self._names_used = 0
         self.queue: deque[Request] = deque()  # the requests for the next flush()
@@ -133,6 +148,15 @@ class Forwarding:
             self._controls[request_id] = (leader, request)
         else:
             self._requests.hold(request)
+
+    def relay(self, leader: int, request: OnceRequest) -> None:
+        """Send a client's copy to the leader. The client gets the leader's reply or refusal unchanged."""
+        request_id = next(self._ids)
+        if self._network.send(leader, replace(request.message, request_id=request_id)):
+            request.may_have_run = True
+            self._controls[request_id] = (leader, request)
+        else:
+            request.fail(NOT_TAKEN)
 
     def has_work(self) -> bool:
         """Return whether a request is queued or in flight."""
@@ -201,18 +225,19 @@ class Forwarding:
         return requests
 
     def _send_copy(self, session: _Session, now: float) -> None:
-        """Send a copy to the leader. If that fails and no copy is open, hold the requests."""
+        """Send a copy to the leader. If that fails and no earlier copy may have run, hold the requests."""
         leader = self._state.leader_id
         assert leader is not None  # flush() has checked
         request_id = next(self._ids)
         protocol = session.requests[0].protocol
-        message = Forward(request_id, protocol, session.commands, session.name, session.number)
+        received = session.received if self._application.pages_replies else None
+        message = Forward(request_id, protocol, session.commands, session.name, session.number, received)
         session.last_attempt = (self._state.term, leader)
         session.retry_at = now + RETRY_MS
 
         leads = leader == self._state.node_id
         if not leads and not self._network.send(leader, message):
-            if not session.copies:
+            if not session.may_have_run():
                 self._hold_all(self._release(session))
             return
 
@@ -246,13 +271,30 @@ class Forwarding:
             return
         elif reply.error is not None:
             self._on_refusal(session, reply.request_id, decode_error(reply.error))
-        elif len(reply.replies) != len(session.commands):  # a malformed reply, so the result is unknown
-            self._give_up(session)
+        elif len(reply.replies) != len(session.commands):
+            self._on_page(session, reply.replies)
         else:
             first = 0
             for request in self._release(session):
                 request.end(reply.replies[first : first + request.count])
                 first += request.count
+
+    def _on_page(self, session: _Session, replies: list[bytes]) -> None:
+        """End the requests whose replies have arrived. The next flush() fetches the next page."""
+        missing = len(session.commands) - session.received
+        if not self._application.pages_replies or not 0 < len(replies) <= missing:
+            self._give_up(session)  # a malformed reply, so the result is unknown
+            return
+
+        for reply in replies:
+            session.requests[session.received].end([reply])
+            session.received += 1
+        if all(request.done for request in session.requests):
+            self._release(session)
+        else:
+            self._forget_copies(session)  # their pages would begin at an earlier position
+            session.awaits_reply = False
+            session.retry_at = 0.0
 
     def _on_control_reply(self, sender: int, reply: ForwardReply) -> None:
         leader, request = self._controls.get(reply.request_id, (None, None))
@@ -260,7 +302,9 @@ class Forwarding:
             return
 
         del self._controls[reply.request_id]
-        if reply.error is None and len(reply.replies) == 1:
+        if isinstance(request, OnceRequest):
+            request.pass_on(reply.replies, reply.error)
+        elif reply.error is None and len(reply.replies) == 1:
             request.end(reply.replies)
         elif reply.error is None:
             request.give_up(NOT_TAKEN)
@@ -280,7 +324,7 @@ class Forwarding:
                 request.reply([OK])
 
     def _on_refusal(self, session: _Session, request_id: int, error: Error) -> None:
-        """Handle an error reply to a copy. Once no copy is open, the commands have certainly not run."""
+        """Handle an error reply to a copy. If no other copy may have run, the commands have not run."""
         if request_id == session.newest_id:
             session.awaits_reply = False
         if isinstance(error, Indeterminate):
@@ -289,9 +333,8 @@ class Forwarding:
         del session.copies[request_id]
         del self._copies[request_id]
         has_expired = isinstance(error, SessionRefused)  # the replicated table has refused this session
-        if session.copies:
-            # Another copy is still open. If the session has expired, its stored replies are gone, so no retry
-            # can reveal whether that copy has run.
+        if session.may_have_run():
+            # If the session has expired, its stored replies are gone, so no retry can return them.
             if has_expired:
                 self._give_up(session)
                 self._rename(session)
@@ -362,15 +405,18 @@ class Forwarding:
     def _release(self, session: _Session) -> list[Request]:
         """Free the session, and return its requests. Replies to its copies are ignored from now on."""
         del self.busy[session]
-        for request_id in session.copies:
-            del self._copies[request_id]
-        session.copies.clear()
+        self._forget_copies(session)
 
         requests = session.requests
         session.requests = []
         session.commands = []
         self._free.append(session)
         return requests
+
+    def _forget_copies(self, session: _Session) -> None:
+        for request_id in session.copies:
+            del self._copies[request_id]
+        session.copies.clear()
 
     def _hold_all(self, requests: list[Request]) -> None:
         for request in requests:

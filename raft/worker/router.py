@@ -6,7 +6,7 @@ A request's target says what executes it:
 - Target.NODE: this process alone, without the log or the leader.
 - Target.LEADER and Target.TRANSFER: the leader's process, for a membership change or a leadership transfer,
   for example.
-- Target.LOG: this node's log, if the node is the leader. This is for the writes of a RaftClient.
+- Target.LOG: the leader's log. This is for the writes of a RaftClient, which have their own sessions.
 
 A follower forwards writes to the leader with a *session* and a sequence number, by which the state machine
 recognizes a write that it has executed already. If the leader is lost, the follower can therefore send the
@@ -24,7 +24,7 @@ from __future__ import annotations
 from functools import partial
 
 from ..application.application import Application
-from ..application.failures import BUSY, DISPUTED, NO_SPACE, NOT_LEADER, UNKNOWN_COMMAND
+from ..application.failures import BUSY, DISPUTED, INDETERMINATE, NO_SPACE, NOT_LEADER, UNKNOWN_COMMAND
 from ..application.replicated import ReplicatedMachine
 from ..application.replies import Error
 from ..application.request import NEVER, Request, Target
@@ -40,6 +40,10 @@ from .reads import Reads
 from .requests import Requests
 from .transfers import Transfers
 from .writes import Proposals
+
+# While this much waits on the connection to a peer, the peer gets no further page of large replies.
+CONGESTED_BYTES = 4 << 20
+SMALL_PAGE_BYTES = 64 << 10
 
 
 class RequestRouter:
@@ -86,7 +90,7 @@ class RequestRouter:
             request.deadline = NEVER
             self._application.execute(request, self.requests.now)
         elif request.target is Target.LOG:
-            self._log_or_refuse(request)
+            self._route_to_log(request)
         elif self.requests.is_disputed and request.target is Target.MACHINE:
             self.requests.hold(request)
         elif self._state.role is Role.LEADER:
@@ -124,8 +128,12 @@ class RequestRouter:
             request.deadline = NEVER  # the reply follows when its entry is applied or the leadership ends
             self.proposals.gathered.append(request)
 
-    def _log_or_refuse(self, request: Request) -> None:
-        if self._state.role is not Role.LEADER or self._state.transfer_target is not None:
+    def _route_to_log(self, request: Request) -> None:
+        leader_id = self._state.leader_id
+        if self._state.role is not Role.LEADER and leader_id is not None:
+            assert isinstance(request, OnceRequest)
+            self.forwarding.relay(leader_id, request)
+        elif self._state.role is not Role.LEADER or self._state.transfer_target is not None:
             request.fail(NOT_LEADER)
         elif self.requests.is_disputed:
             request.fail(DISPUTED)
@@ -159,7 +167,7 @@ class RequestRouter:
         if self._state.role is not Role.LEADER or self._state.transfer_target is not None:
             return NOT_LEADER
 
-        send_reply = partial(self._network.send, sender)
+        send_reply = partial(self._send_reply, sender)
         request = request_in(message, self._application, send_reply)
 
         # Commands for the state machine come with a session, and go through the log, even if they only read.
@@ -189,6 +197,15 @@ class RequestRouter:
             request.deadline = self.requests.now + self.requests.timeout_ms
             self.reads.gathered.append(request)
         return None
+
+    def _send_reply(self, peer: int, reply: ForwardReply) -> None:
+        """Send the reply to a Forward, unless a large page would delay heartbeats or overflow the link.
+
+        INDETERMINATE makes the peer try again. It arrives behind the waiting bytes, which paces the peer."""
+        is_large = self._application.pages_replies and sum(map(len, reply.replies)) > SMALL_PAGE_BYTES
+        if is_large and self._network.waiting_bytes(peer) >= CONGESTED_BYTES:
+            reply = ForwardReply(reply.request_id, [], str(INDETERMINATE))
+        self._network.send(peer, reply)
 
     # --- failures -------------------------------------------------------------------------------------
 

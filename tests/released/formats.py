@@ -54,6 +54,7 @@ from super_node.machine.transactions import MultiTransaction
 from super_node.operations import joining
 from super_node.operations.sender import Sender
 from super_node.raft.application.batch import CommandBatch
+from super_node.raft.application.sessions import SavedSessions
 from super_node.raft.backup import file as backup_file
 from super_node.raft.calls.client_messages import ClientMessage, ServerMessage
 from super_node.raft.core.configuration import Configuration
@@ -168,7 +169,7 @@ def stored() -> dict[str, Fields]:
             )
             for rules in range(FIRST, NEWEST + 1)
         },
-        f"a user's state in a snapshot {frozen.VERSION}": structs([frozen.MachineHeader]),
+        f"a user's state in a snapshot {frozen.VERSION}": machine_header(),
         f"backup of a user's machine {backup_file.VERSION}": structs([backup_file.Manifest])
         | {"entry": backup_file._ENTRY.format},
         f"term and vote {hard_state.VERSION}": {"file": hard_state._LAYOUT.format},
@@ -176,6 +177,13 @@ def stored() -> dict[str, Fields]:
         f"frame between nodes {frames.WIRE_VERSION}": {"header": frames._HEADER.format},
         f"documents in MongoDB {documents.FORMAT}": {name: in_mongodb(row) for name, row in rows.items()},
     }
+
+
+def machine_header() -> Fields:
+    """The header of a user's snapshot, without the field that older releases ignore: see grows()."""
+    header = structs([frozen.MachineHeader])
+    del header["SavedSessions"]["overflows"]
+    return header
 
 
 def in_mongodb(row: type[msgspec.Struct]) -> Fields:
@@ -231,6 +239,7 @@ def grows() -> dict[str, Fields]:
         f"messages of a RaftClient {handshake.CLIENT_PROTOCOL}": structs(
             [ClientMessage, ServerMessage], defaults=True
         ),
+        "sessions in a user's snapshot": structs([SavedSessions], defaults=True),
         confirmed.NAME: structs([confirmed.Confirmed], defaults=True),
         "setup.json and site.json": structs([SetupProgress, CaddySite], defaults=True),
         f"token and messages of join {joining.PREFIX}": structs(

@@ -488,6 +488,7 @@ messages between nodes 2:
   - commands list[list[bytes]]
   - session bytes = b''
   - number int = 0
+  - received int | None = None
   ForwardReply:
   - tag fwr
   - request_id int
@@ -6792,6 +6793,7 @@ messages of a RaftClient 101:
   - leads_term int
   - members tuple[Server, ...]
   - cluster_id str = ''
+  - follows_term int = 0
   Write:
   - tag w
   - request_id int
@@ -6800,6 +6802,7 @@ messages of a RaftClient 101:
   - commands list[bytes]
   - timeout_ms int
   - is_typed bool = False
+  - received int | None = None
 state in a snapshot 17:
   applied_index: int
   applied_term: int
@@ -7692,3 +7695,14 @@ state in a snapshot 17:
     kept: tuple[tuple[int, int], ...]
   IntervalRecord.outcomes: list[tuple[str, int, int, int, bytes | None] | tuple[str, int, int, int, bytes | None,
     bytes]]
+sessions in a user's snapshot:
+  SavedSessions:
+    by_name: dict[bytes, Session]
+    taken_bytes: int
+    tombstones: list[int]
+    hours: list[list[int]]
+    overflows: dict[bytes, dict[int, bytes]] = …
+  Session:
+  - last_ms int
+  - size int
+  - answers dict[int, bytes] = …

@@ -337,6 +337,8 @@ def _client_scripts(*, is_typed: bool) -> Iterator[Script]:
 
     yield [(0, first), (0, 10), (0, second), (0, query), (0, 10), (0, Goodbye())]
     yield [(0, second), (0, None), (1, second), (1, 10), (1, first), (2, 70_000), (0, query)]
+    for received in (0, 2, 3):
+        yield [(0, second), (0, 10), (0, msgspec.structs.replace(second, received=received)), (0, 10)]
     yield [(0, watch), (1, watch), (0, 10), (1, None), (2, first), (2, 10), (0, watch), (0, 10)]
     yield [(0, watch), (0, 10), (0, TIMEOUT_MS), (0, watch), (0, 10), (0, frame_of(query))]
     yield [(0, Ask(5, [REPORT], 0)), (0, Ask(6, [CONFIRM], TIMEOUT_MS)), (0, 10)]
@@ -461,6 +463,11 @@ def _node_scripts(*, is_typed: bool) -> Iterator[Script]:
 
     batch: Script = [(0, "propose"), (0, "propose"), (0, "propose"), (0, Reply(1, [changed], 1))]
     yield [*begin, *batch, (0, Reply(2, [empty, failures[0]], 7))]
+    for last_page in ([changed], [empty, changed]):
+        yield [*begin, *batch, (0, Reply(2, [empty], 7)), (0, Reply(3, last_page, 7))]
+    follower: Script = [(2, Lease(SESSION + b"2", 0)), (2, View(0, members, "a", 1))]
+    yield [*begin, *follower, (0, "propose"), (0, 1500), (2, Reply(2, [empty], 1)), (0, Reply(1, [empty], 1))]
+    yield [*follower, (0, 1500), (0, "remove_member"), (2, Reply(1, [empty], 1)), (0, 50), (2, None)]
     yield [*begin, (0, "watch"), (0, Reply(1, [empty], 1)), *failover, (1, Reply(3, [changed], 1))]
     yield [*begin, (0, "propose"), (0, None), *failover, (1, Refusal(2, "SESSION ERR expired"))]
     yield [*begin, (0, Lease(SESSION, 2**64 - 1)), (0, "propose")]

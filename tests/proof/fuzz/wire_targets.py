@@ -338,6 +338,8 @@ def _forward_seeds() -> Iterator[bytes]:
     yield _payload(samples.forward([list(words) for words in samples.COMMAND_LINES]))
     yield _payload(samples.forward([[b"~EXEC", samples.TRANSACTION]]))
     yield _payload(samples.forward([[b"SET", b"a", b"1"]], number=2**63 - 1))
+    for received in (0, 1, 2):  # the product knows no pages
+        yield _payload(Forward(7, 3, [[b"SET", b"a", b"1"], [b"GET", b"a"]], b"~2.run.1", 1, received))
 
 
 _LOG = logging.getLogger("fuzz.silent")

@@ -611,6 +611,10 @@ class Connections:
     def flush(self) -> None:
         """Messages leave at once here, which is the harder case for safety."""
 
+    def waiting_bytes(self, peer: int) -> int:
+        """In every fourth turn, so many that a large page must wait."""
+        return 0 if self.node.turns % 4 else 1 << 30
+
     def connected(self, peer: int) -> bool:
         return self.newest_rules(peer) > 0
 

@@ -67,7 +67,9 @@ LEAST_WITH_ADAPTER = {  # the same for a user's StateMachine
     "clients killed": 150, "streams stalled": 200, "streams broken": 200,
     "streams broken between a write and its reply": 40, "batches resent to another node": 40,
     "sessions lent again": 1200, "copies received after their session was lent again": 2,
-    "upgrades during the faults": 7,
+    "upgrades during the faults": 7, "pages fetched by clients": 80, "pages fetched by Raft followers": 30,
+    "writes relayed for clients": 300, "fault: client_cut": 60,
+    "clients cut off from the leader for good": 50,
 }  # fmt: skip
 
 

@@ -10,9 +10,18 @@ import pytest
 
 from super_node.raft import RaftNode
 from super_node.raft.calls.channel import frame_of
-from super_node.raft.calls.client_messages import Ask, Goodbye, Lease, Reply, Write, decode_server_message
+from super_node.raft.calls.client_messages import (
+    Ask,
+    Goodbye,
+    Lease,
+    Refusal,
+    Reply,
+    Write,
+    decode_server_message,
+)
 from super_node.raft.calls.requests import QUERY, WATCH, fingerprint_of
 from super_node.raft.client_service import client_port, leases
+from super_node.raft.client_service.clients import MAX_WATCH_BYTES
 from super_node.raft.core.messages import RequestVote
 from super_node.raft.node import report_of
 from super_node.raft.peers.frames import FrameDecoder
@@ -65,6 +74,8 @@ def port_of(node: RaftNode) -> client_port.ClientPort:
         b"GET / HTTP/1.1\r\n",
         frame_of(RequestVote(99, 99, 99, 99)),
         frame_of(Write(1, b"~1.a session of a node", 1, [encoded("a")], 0)),
+        frame_of(Write(1, b"~c", 1, [encoded("a")], 0, received=1)),
+        frame_of(Write(1, b"~c", 1, [encoded("a")], 0, received=-1)),
         frame_of(Ask(1, [b"UPGRADE", b""], 0)),
         frame_of(Ask(1, [QUERY], 0)),
         frame_of(Ask(1, [WATCH, encoded(None), fingerprint_of(encoded([]))], HOUR_MS)) * 2,
@@ -122,6 +133,20 @@ def test_the_clients_that_take_the_most_memory_are_disconnected(nodes: Nodes) ->
     assert nodes.client().query(MEBIBYTE, timeout=PATIENT_S).result() == bytes(MEBIBYTE)
     for client in clients:
         client.sock.close()
+
+
+def test_waiting_watches_have_their_own_limit(nodes: Nodes) -> None:
+    node = nodes.start_alone()
+    assert read(node) == []
+    client = RawClient(node)
+    watch = [WATCH, encoded(bytes(MEBIBYTE - 1000)), fingerprint_of(encoded([]))]
+    most = MAX_WATCH_BYTES // MEBIBYTE
+    client.send(*[Ask(number, watch, HOUR_MS) for number in range(1, most + 2)])
+    assert client.next(Refusal).request_id == most + 1
+
+    client.send(Write(100, client.lease.session, 1, [encoded(bytes(MEBIBYTE - 1000))], HOUR_MS))
+    assert client.next(Reply).request_id == 100
+    client.sock.close()
 
 
 def test_one_client_too_many_learns_why(nodes: Nodes, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -80,6 +80,24 @@ def test_a_client_that_knows_one_follower_finds_the_leader(nodes: Nodes) -> None
 
 
 @pytest.mark.slow
+def test_a_client_that_reaches_only_a_follower_is_served_through_it(
+    nodes: Nodes, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    nodes.start_all()
+    leader = nodes.leader()
+    monkeypatch.setattr(
+        loop_of(leader).application.lifecycle, "client_port", None
+    )  # it closes each connection
+    client = nodes.client()
+    watch = client.watch(None, seen=[], timeout=PATIENT_S)
+    assert write(client, "a") == 1
+    assert watch.result() == read(client) == ["a"]
+    with pytest.raises(NotAppliedError, match="node 9 is not a member"):
+        client.remove_member(9, timeout=PATIENT_S).result()
+    assert report_of(leader).clients == 0
+
+
+@pytest.mark.slow
 def test_a_frozen_leader_neither_repeats_a_command_nor_keeps_a_watch_waiting(nodes: Nodes) -> None:
     machines = {node_id: Freezing() for node_id in (1, 2, 3)}
     for node_id, machine in machines.items():

@@ -153,6 +153,7 @@ class FakeNetwork:
     def __init__(self, events: list[str]) -> None:
         self.sent: list[tuple[int, PeerMessage]] = []
         self.away: set[int] = set()  # peers there is no connection to
+        self.unsent_bytes = 0  # on the link to any peer
         self.peers = self.poller = self
         self.broken: list[int] = []
         self.refused: list[int] = []
@@ -185,6 +186,9 @@ class FakeNetwork:
 
     def connected(self, peer: int) -> bool:
         return peer not in self.away
+
+    def waiting_bytes(self, peer: int) -> int:
+        return self.unsent_bytes
 
     def presented_identities(self) -> dict[int, str]:
         return self.heard

@@ -4,10 +4,13 @@ from __future__ import annotations
 
 import pytest
 
+from super_node.raft.application.failures import BUSY, NOT_LEADER
 from super_node.raft.application.replies import Error
 from super_node.raft.peers.frames import MAX_PAYLOAD_BYTES
 from super_node.raft.peers.messages import Forward, ForwardReply
 from super_node.raft.worker.forwarded import MAX_COMMANDS, MAX_FORWARD_BYTES, MAX_REPLY_BYTES, within_a_frame
+from super_node.raft.worker.forwarding import RETRY_MS
+from super_node.raft.worker.router import CONGESTED_BYTES, SMALL_PAGE_BYTES
 from tests.raft.worker.runtime_support import (
     TIMEOUT_MAX,
     Bench,
@@ -147,6 +150,42 @@ def test_answers_fit_into_a_frame(count: int, size: int) -> None:
 
 def test_a_small_answer_behind_a_large_one_still_fits() -> None:
     assert within_a_frame([b"a", b"x" * MAX_REPLY_BYTES, b"b"], TOO_LARGE) == [b"a", TOO_LARGE, b"b"]
+
+
+@pytest.mark.parametrize("refusal", [None, BUSY, NOT_LEADER])
+def test_after_a_page_the_commands_are_never_taken_for_unexecuted(refusal: Error | None) -> None:
+    bench = following()
+    bench.application.pages_replies = True
+    first, second = bench.submit(SET), bench.submit(SET)
+    bench.turn()
+    (forward,) = bench.network.take(Forward, 2)
+    if refusal is None:
+        bench.network.away.add(2)  # the next copy cannot be sent
+    bench.turn((2, ForwardReply(forward.request_id, [b"first"])))
+    assert first.answer == b"first"
+    for copy in bench.network.take(Forward, 2):
+        bench.turn((2, ForwardReply(copy.request_id, [], str(refusal))))
+
+    bench.network.away.clear()
+    bench.turn(after_ms=2 * RETRY_MS)
+    (copy,) = bench.network.take(Forward, 2)
+    assert (copy.session, copy.number, copy.received) == (forward.session, forward.number, 1)
+    bench.turn((2, ForwardReply(copy.request_id, [b"second"])))
+    assert second.answer == b"second"
+
+
+@pytest.mark.parametrize("has_pages", [True, False])
+def test_a_congested_link_gets_no_large_page(has_pages: bool) -> None:
+    bench = leading()
+    bench.application.pages_replies = has_pages
+    bench.ask([b"SET", b"a", b"x" * SMALL_PAGE_BYTES])
+    bench.network.unsent_bytes = CONGESTED_BYTES
+    bench.turn((2, Forward(5, 2, [[b"GET", b"a"]], b"~2.peer.1", 1, 0)))
+    bench.turn((2, Forward(6, 2, [SET], b"~2.peer.2", 1, 0)))
+    bench.settle()
+    large, small = bench.network.take(ForwardReply, 2)
+    assert str(large.error).startswith("INDETERMINATE") == has_pages
+    assert small.replies == [b"+OK\r\n"]
 
 
 def test_a_huge_answer_is_passed_on_as_an_error() -> None:

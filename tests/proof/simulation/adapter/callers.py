@@ -12,7 +12,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from super_node.raft.core.configuration import Configuration, decode_configuration
-from super_node.raft.state_machine import CommandError, IndeterminateError, NotAppliedError
+from super_node.raft.state_machine import CommandError, IndeterminateError, NotAppliedError, ResultLostError
 from super_node.raft.worker.housekeeping import HOUSEKEEPING_MS
 from tests.proof.chaos import linearizability
 from tests.proof.chaos.history import FAILED, OK, UNKNOWN, Operation
@@ -276,6 +276,8 @@ class Callers(Workload):
             has_raised = call.operation is None and call.number in self._applied_at
             if not has_raised or str(error) != f"LookupError: {call.number}":
                 violated(f"a call has an error that no apply has raised: {call}")
+        elif isinstance(error, ResultLostError):
+            violated(f"a result below the limit is lost: {call}")
         elif not isinstance(error, IndeterminateError) or is_read:
             violated(f"a call has an undocumented error: {call}")
 

@@ -70,6 +70,7 @@ class SimulatedClient:
         self._last_batch = (b"", 0)  # the session and the number of the latest Write
         self._wakes_ms = NEVER
         self._will_dial = False
+        self._cut_until: dict[int, float] = {}  # by node id
         self._dial()
 
     def monotonic_ms(self) -> float:
@@ -92,6 +93,18 @@ class SimulatedClient:
         for stream in self._streams.values():
             stream.up.end(cuts=False)
             stream.down.end(cuts=True)
+
+    def cut(self, node_id: int, until_ms: float, *, is_silent: bool) -> None:
+        """Lose the route to one node. The connection ends, or stays open and delivers nothing meanwhile."""
+        self._cut_until[node_id] = until_ms
+        stream = self._streams.get(node_id)
+        if stream is None:
+            return
+        if is_silent:
+            for pipe in (stream.up, stream.down):
+                pipe.stalled_until = max(pipe.stalled_until, until_ms)
+        else:
+            stream.break_off()
 
     def _submit(self, call: Call) -> bool:
         self._submitted.append(call)
@@ -152,7 +165,7 @@ class SimulatedClient:
         for node_id, node in self._simulation.nodes.items():
             if node_id in self._streams:
                 continue
-            if node.process is None:
+            if node.process is None or self._simulation.now < self._cut_until.get(node_id, 0.0):
                 self._dial_later()
             else:
                 rng = random.Random(self._rng.random())
@@ -222,5 +235,6 @@ class Clients:
         cases = self._simulation.cases
         first = self._receivers.setdefault((write.session, write.number), node_id)
         cases["batches resent to another node"] += first != node_id
+        cases["pages fetched by clients"] += bool(write.received)
         is_late = write.number <= self._lent_from.get(write.session, 0)
         cases["copies received after their session was lent again"] += is_late

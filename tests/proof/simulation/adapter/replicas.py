@@ -10,6 +10,8 @@ from collections import Counter
 from collections.abc import Iterator
 from typing import Any
 
+from msgspec.structs import replace
+
 from super_node.raft.application.replicated import ReplicatedMachine
 from super_node.raft.core.configuration import decode_configuration
 from super_node.raft.core.messages import EntryKind
@@ -27,6 +29,7 @@ from tests.proof.simulation.process import Clock, Happenings, SimulatedNode, Sto
 from tests.support.loop import build_loop
 
 RAISE = "raise"  # the command for which apply() raises
+STORED_BYTES = 16  # of a batch's results, so that many results are only in their session's overflow
 DIGEST_INTERVAL_MS = 300.0  # the setting allows only whole seconds
 
 
@@ -149,7 +152,9 @@ class AdapterNode(SimulatedNode):
         self.watcher.applied(self, process.machine, [])
 
     def _watch_machine(self, machine: ReplicatedMachine) -> None:
-        machine.sessions._limits = self.scenario.service.limits
+        machine.sessions._limits = replace(
+            self.scenario.service.limits, forwarded_bytes=STORED_BYTES, overflow_bytes=1 << 20
+        )
 
     def _read_machine(self, data: list[bytes]) -> ReplicatedMachine:
         assert self.process is not None

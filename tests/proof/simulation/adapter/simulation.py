@@ -14,12 +14,14 @@ from dataclasses import replace
 from functools import partial
 from unittest.mock import patch
 
+from super_node.raft.calls.client_messages import SESSION_PREFIX
+from super_node.raft.client import dispatcher
 from super_node.raft.client_service import clients
 from super_node.raft.core.configuration import Configuration, Server
 from super_node.raft.peers.messages import DigestReport, Forward, PeerMessage
 from super_node.raft.storage.errors import OutdatedMachineError
 from super_node.raft.version import OtherReleaseError
-from super_node.raft.worker import digests
+from super_node.raft.worker import digests, forwarded, router
 from tests.proof.simulation.adapter.callers import (
     ADD,
     PROPOSE,
@@ -46,10 +48,14 @@ from tests.raft.core.node import Node
 
 STOP_WEIGHT = 0.15  # among the faults
 UPGRADE_WEIGHT = 1.5
+CLIENT_CUT_WEIGHT = 0.5
 STEPS_FACTOR = 1.5  # the events of the RaftClients must not leave fewer steps for the faults
 PING_MS = 250.0  # only in schedules with an upgrade, since a pong tells the leader a member's version
 QUARANTINE_MS = 100.0  # so that a killed client's sessions are lent again within a schedule
 FEW_PENDING_BYTES = 3 * clients.REQUEST_COST + 300  # in half of the schedules, so that nodes refuse copies
+PAGE_BYTES = 2  # so that the results of most batches with several commands take several pages
+SILENT_MS = 300.0  # so that a client leaves a stalled stream within the timeouts of its calls
+FOR_GOOD_MS = 1e9
 SIGNAL_DELAY_MS = 100.0  # for the nodes' watches to begin waiting
 
 
@@ -104,6 +110,9 @@ class AdapterSimulation(Simulation):
         with (
             patch.object(digests, "COST_FACTOR", 0),
             patch.multiple(clients, QUARANTINE_MS=QUARANTINE_MS, MAX_PENDING_BYTES=pending_bytes),
+            patch.object(forwarded, "PAGE_BYTES", PAGE_BYTES),
+            patch.object(router, "SMALL_PAGE_BYTES", PAGE_BYTES),
+            patch.object(dispatcher, "SILENT_MS", SILENT_MS),
         ):
             super().run(int(steps * STEPS_FACTOR))
 
@@ -124,11 +133,26 @@ class AdapterSimulation(Simulation):
             if control in self._controls:
                 return
             self._controls.add(control)
+        elif isinstance(message, Forward):
+            is_relayed = message.session.startswith(SESSION_PREFIX)
+            self.cases["writes relayed for clients"] += is_relayed
+            self.cases["pages fetched by Raft followers"] += bool(message.received) and not is_relayed
         super()._deliver(link, message)
 
     def _fault_weights(self) -> dict[str, float]:
         upgrade_weight = UPGRADE_WEIGHT if self._has_upgrade and self._older_hosts() else 0.0
-        return {**super()._fault_weights(), "stop": STOP_WEIGHT, "update": upgrade_weight}
+        own_weights = {"stop": STOP_WEIGHT, "update": upgrade_weight, "client_cut": CLIENT_CUT_WEIGHT}
+        return super()._fault_weights() | own_weights
+
+    def _fault_client_cut(self, rng: random.Random) -> str:
+        """A resident loses its route to the leader, and only to the leader."""
+        client = rng.choice(self.clients.residents)
+        until_ms = self.now + rng.uniform(0, LONGEST_STALL_MS)
+        is_silent = rng.random() < 0.5
+        node_ids = [node.node_id for node in leaders(self.nodes)]
+        for node_id in node_ids:
+            client.cut(node_id, until_ms, is_silent=is_silent)
+        return f"{client.name} from {node_ids}" if node_ids else ""
 
     def _fault_stop(self, rng: random.Random) -> str:
         """The worker ends in order, as in RaftNode.stop(), so every future must end."""
@@ -232,12 +256,20 @@ class AdapterSimulation(Simulation):
         return all(node.registers.upgrades for node in members)
 
     def _expect_clients_and_watches(self, limit_ms: float) -> None:
-        """Each resident writes and reads SIGNAL. That ends the watches for it, on clients and on nodes."""
+        """Each resident writes and reads SIGNAL. That ends the watches for it, on clients and on nodes.
+
+        The last resident has to do without its route to the leader, if there is a Raft follower."""
         workload = self.workload
         for node in self._healthy_members():
             if node.is_running:
                 workload.await_signal(node)
         self._run_for(SIGNAL_DELAY_MS)
+
+        members = self._healthy_members()
+        leader = next((node for node in leaders(self.nodes) if node in members), None)
+        if leader is not None and len(members) > 1:
+            self.cases["clients cut off from the leader for good"] += 1
+            self.clients.residents[-1].cut(leader.node_id, FOR_GOOD_MS, is_silent=self.seed % 4 < 2)
 
         served: set[SimulatedClient] = set()
 

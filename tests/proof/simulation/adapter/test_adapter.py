@@ -14,7 +14,7 @@ from super_node.raft.application.sessions import SessionTable
 from super_node.raft.calls.calls import Calls, Watch
 from super_node.raft.calls.future import CallFuture
 from super_node.raft.calls.requests import WATCH
-from super_node.raft.client.dispatcher import Dispatcher
+from super_node.raft.client.dispatcher import Dispatcher, _Node
 from super_node.raft.client_service import leases
 from super_node.raft.client_service.clients import ClientService
 from super_node.raft.machine import frozen
@@ -22,6 +22,7 @@ from super_node.raft.machine.machine import AdaptedMachine
 from super_node.raft.machine.upgrades import Upgrades
 from super_node.raft.machine.watches import Watches
 from super_node.raft.peers.messages import Schema
+from super_node.raft.worker.forwarding import Forwarding
 from super_node.raft.worker.membership import Membership
 from super_node.raft.worker.reads import Reads
 from super_node.raft.worker.requests import Requests
@@ -64,13 +65,18 @@ def _forget_copy(dispatcher: Dispatcher, node_id: int, disconnected: Any = Dispa
     disconnected(dispatcher, node_id)
 
 
+def _keep_no_overflow(table: SessionTable, *arguments: Any, keep: Any = SessionTable.keep) -> None:
+    keep(table, *arguments)
+    table._drop_overflow(arguments[0])
+
+
 def _never_expire(dispatcher: Dispatcher, _now: float) -> None:
     dispatcher._expires_ms = NEVER
 
 
-def _resend_no_reads(dispatcher: Dispatcher, choose_leader: Any = Dispatcher._choose_leader) -> None:
+def _resend_no_reads(dispatcher: Dispatcher, choose_route: Any = Dispatcher._choose_route) -> None:
     asks = dispatcher._asks
-    choose_leader(dispatcher)
+    choose_route(dispatcher)
     dispatcher._asks = asks
 
 
@@ -127,7 +133,10 @@ BUGS: dict[str, tuple[str, Any, str, Any]] = {
     "a client's call has no deadline": ("outlasts its timeout", Dispatcher, "_expire", _never_expire),
     "a closed client leaves futures pending": ("outlasts its node or", Dispatcher, "give_up_all", _nothing),
     "clients do not learn of a new leader": ("no result for", ClientService, "publish_view", _nothing),
-    "a new leader does not get the watches": ("no end of", Dispatcher, "_choose_leader", _resend_no_reads),
+    "a new leader does not get the watches": ("no end of", Dispatcher, "_choose_route", _resend_no_reads),
+    "a session has no overflow": ("below the limit is lost", SessionTable, "keep", _keep_no_overflow),
+    "a Raft follower relays nothing": ("no result for", Forwarding, "relay", _nothing),
+    "a client stays with a silent leader": ("no result for", _Node, "owe", _nothing),
     "a watch has no read index": ("linearizable", Reads, "gather", _watch_at_once),
     "a watch does not wait": ("without a change", Calls, "_finish_watch", _end_watch),
     "a waiting watch is never checked": ("no end of", Watches, "_is_check_due", _nothing),

@@ -196,8 +196,8 @@ sim: setup  ## simulate clusters under faults: SEEDS=20000 FIRST=0 JOBS= (defaul
 MINUTES ?= 5
 NODES ?= 3
 FAULTS ?= all
-chaos: setup  ## inject faults into a real cluster: MINUTES=5 NODES=3 FAULTS=all SEED= SECURE= OLDER= MACHINE= ROWS= (requires root)
-	$(BIN)/python -m tests.proof.chaos --minutes $(MINUTES) --nodes $(NODES) --faults $(FAULTS) $(if $(SEED),--seed $(SEED)) $(if $(SECURE),--secure) $(if $(OLDER),--older $(OLDER)) $(if $(MACHINE),--machine) $(if $(ROWS),--rows $(ROWS))
+chaos: setup  ## inject faults into a real cluster: MINUTES=5 NODES=3 FAULTS=all SEED= SECURE= OLDER= MACHINE= ROWS= SERVE= (requires root)
+	$(BIN)/python -m tests.proof.chaos --minutes $(MINUTES) --nodes $(NODES) --faults $(FAULTS) $(if $(SEED),--seed $(SEED)) $(if $(SECURE),--secure) $(if $(OLDER),--older $(OLDER)) $(if $(MACHINE),--machine) $(if $(ROWS),--rows $(ROWS)) $(if $(SERVE),--serve)
 
 MIXES ?= all
 chaos-mixes: setup  ## run each mix of faults in sequence: MINUTES=30 MIXES=all OUT=chaos-mixes SEED= SECURE= (requires root)

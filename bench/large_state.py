@@ -2,7 +2,7 @@
 
 As a program, it measures one state, and prints JSON:
 
-    python -m bench.large_state --python VENV/bin/python --rows 1000000 --typed
+    python -m bench.large_state --python VENV/bin/python --rows 1000000 --typed --serve
 """
 
 from __future__ import annotations
@@ -17,19 +17,40 @@ import tempfile
 import time
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
-from itertools import product
 from pathlib import Path
 from typing import Any, NamedTuple
 
 from bench.figures import rounded
-from bench.machine_nodes import CHECKOUT, INSTALLED, Nodes, System, builds, cluster, pysyncobj
+from bench.machine_nodes import (
+    CHECKOUT,
+    INSTALLED,
+    SUPER_RAFT,
+    Nodes,
+    ServedNodes,
+    System,
+    builds,
+    cluster,
+    pysyncobj,
+)
 from bench.machine_program import BATCH_BYTES, NOTE_BYTES, PLAIN, PYSYNCOBJ_SETTINGS, TYPED, Status
 from bench.run import ROOT, Run
 from bench.servers import until
 from tests.support.usage import usage_of
 
-ROWS = (10_000, 100_000, 1_000_000, 3_000_000)
+EMBEDDED = "embedded"
+SERVE = "serve"
 LARGE_VALUES = 200
+# The way, the kind, the rows and the bytes of a row's note.
+STATES = (
+    (EMBEDDED, PLAIN, 100_000, NOTE_BYTES),
+    (EMBEDDED, TYPED, 100_000, NOTE_BYTES),
+    (EMBEDDED, TYPED, 300_000, NOTE_BYTES),
+    (SERVE, TYPED, 100_000, NOTE_BYTES),
+    (SERVE, PLAIN, 1_000_000, NOTE_BYTES),
+    (SERVE, TYPED, 1_000_000, NOTE_BYTES),
+    (SERVE, TYPED, LARGE_VALUES, BATCH_BYTES),
+)
+HUGE_ROWS = 3_000_000
 PYSYNCOBJ_ROWS = 1_000_000
 PYSYNCOBJ_KIND = "unbatched"  # the faster settings for one caller
 PHASES = ("growth", "steady", "restart", "backup", "catch-up")
@@ -37,7 +58,6 @@ PATIENCE_S = 120.0  # for each phase
 OVERTIME_S = 90.0  # for a snapshot or a digest that has not ended within the steady phase
 SAMPLE_EVERY_S = 0.2
 BALLAST_KEY = -1000
-BACKUP = "from super_node.raft.cli.main import run_program; run_program()"  # what super-raft runs
 
 
 class Pace(NamedTuple):
@@ -54,43 +74,58 @@ SHORT = Pace(12, 10, 10_000)
 
 
 class State(NamedTuple):
-    """What is measured: a system, and the rows that it is filled with."""
+    """What is measured: a system, the rows that it is filled with, and how its nodes run."""
 
     system: System
     rows: int
     note_bytes: int = NOTE_BYTES
+    way: str = EMBEDDED
 
     def pace(self) -> Pace:
         return LONG if self.rows >= LONG_FROM_ROWS else SHORT
 
 
 def large_states(run: Run) -> dict[str, Any]:
-    """Measure each size up to `state_rows` with plain and typed rows, and one size with PySyncObj."""
-    ours = builds(run)[0]
-    most_rows = run.amounts.state_rows
-    sizes = [(rows, NOTE_BYTES) for rows in sorted({min(rows, most_rows) for rows in ROWS})]
-    sizes.append((max(1, LARGE_VALUES * min(most_rows, ROWS[-1]) // ROWS[-1]), BATCH_BYTES))
+    """Measure STATES, and one size with PySyncObj."""
+    theirs = State(pysyncobj(builds(run)[0].python, PYSYNCOBJ_KIND), _scaled(run, PYSYNCOBJ_ROWS))
+    return _measure_all(run, [*(_our_state(run, *state) for state in STATES), theirs])
 
-    states = []
-    for (rows, note_bytes), kind in product(sizes, (PLAIN, TYPED)):
-        system = ours._replace(name=f"{kind}-{rows}x{note_bytes}", kind=kind)
-        states.append(State(system, rows, note_bytes))
-    states.append(State(pysyncobj(ours.python, PYSYNCOBJ_KIND), min(PYSYNCOBJ_ROWS, most_rows)))
 
+def huge_states(run: Run) -> dict[str, Any]:
+    """Measure the largest size, with `super-raft serve`."""
+    return _measure_all(run, [_our_state(run, SERVE, kind, HUGE_ROWS, NOTE_BYTES) for kind in (PLAIN, TYPED)])
+
+
+def _scaled(run: Run, rows: int) -> int:
+    return max(1, rows * run.amounts.state_rows // HUGE_ROWS)
+
+
+def _our_state(run: Run, way: str, kind: str, rows: int, note_bytes: int) -> State:
+    system = builds(run)[0]._replace(name=f"{way}-{kind}-{rows}x{note_bytes}", kind=kind)
+    return State(system, _scaled(run, rows), note_bytes, way)
+
+
+def _measure_all(run: Run, states: Sequence[State]) -> dict[str, Any]:
     results = []
     for done, state in enumerate(states):
-        run.tell(f"{state.rows:,} rows, {state.system.kind}", done, len(states))
+        run.tell(f"{state.rows:,} rows, {state.system.kind}, {state.way}", done, len(states))
         results.append(measure(state, state.pace(), run.directory))
     return {"states": results}
 
 
 def measure(state: State, pace: Pace, directory: Path, phases: Sequence[str] = PHASES) -> dict[str, Any]:
     """Return the figures of each phase. After a phase that fails, `failed` has the reason."""
-    figures: dict[str, Any] = {"kind": state.system.kind, "rows": state.rows, "note_bytes": state.note_bytes}
+    figures: dict[str, Any] = {
+        "way": state.way,
+        "kind": state.system.kind,
+        "rows": state.rows,
+        "note_bytes": state.note_bytes,
+    }
+    way = ServedNodes if state.way == SERVE else Nodes
     raft = {"digest_interval_s": pace.digest_interval_s}
     storage = {"snapshot_every_entries": pace.snapshot_every_entries}
     try:
-        with cluster(state.system, directory, raft=raft, storage=storage) as nodes:
+        with cluster(state.system, directory, way, raft=raft, storage=storage) as nodes:
             trial = Trial(nodes, state, pace)
             for name, phase in trial.phases().items():
                 if name in phases:
@@ -120,10 +155,7 @@ class Trial:
         return dict(zip(PHASES, methods, strict=False))
 
     def check_rows(self) -> None:
-        def all_have_the_rows() -> bool:
-            return all(status.rows >= self._state.rows for status in self._statuses().values())
-
-        until(all_have_the_rows, "every node has all rows", PATIENCE_S)
+        until(lambda: self._nodes.have_rows(self._state.rows), "every node has all rows", PATIENCE_S)
 
     def _statuses(self) -> dict[int, Status]:
         return {node_id: self._nodes.status(node_id) for node_id in self._nodes.processes}
@@ -132,7 +164,7 @@ class Trial:
         return max(status.term for status in self._statuses().values())
 
     def _under_writer(self, figures: dict[str, Any], action: Callable[[], object]) -> None:
-        """Run `action` while one caller writes at the leader."""
+        """Run `action` while one caller writes: in the leader's process, or a client of `serve`."""
         self._writer_node = self._nodes.leader(PATIENCE_S)
         term = self._term()
         self._nodes.ask(self._writer_node, "start_writer")
@@ -199,7 +231,7 @@ class Trial:
     def _backup(self, figures: dict[str, Any]) -> None:
         system = self._nodes.system
         file = self._nodes.directory / "state.backup"
-        command = [system.python, "-P", "-c", BACKUP, "backup", str(file)]
+        command = [system.python, "-P", "-c", SUPER_RAFT, "backup", str(file)]
         command += ["--config", str(self._nodes.directory / "config.yaml")]
 
         def back_up() -> None:
@@ -310,12 +342,15 @@ def main(arguments: Sequence[str] | None = None) -> int:
     kinds = parser.add_mutually_exclusive_group()
     kinds.add_argument("--typed", action="store_true", help="the rows are dataclasses")
     kinds.add_argument("--pysyncobj", action="store_true", help="measure PySyncObj")
+    add("--serve", action="store_true", help="run the nodes with super-raft serve; default: embedded")
     add("--short", action="store_true", help=f"a steady phase of {SHORT.seconds} s at any size")
     add("--phases", nargs="*", choices=PHASES[1:], default=PHASES, help="those after growth; default: all")
     add("--dir", type=Path, help="a directory for the data, which keeps the logs after a failure")
     options = parser.parse_args(arguments)
     if options.rows < 1:
         parser.error("--rows requires a positive number")
+    if options.serve and options.pysyncobj:
+        parser.error("--serve excludes --pysyncobj")
     if options.large_values and options.rows > 10 * LARGE_VALUES:
         parser.error(f"--large-values requires fewer rows, such as --rows {LARGE_VALUES}")
 
@@ -325,7 +360,8 @@ def main(arguments: Sequence[str] | None = None) -> int:
         system = System(INSTALLED, str(options.python.absolute()), "", kind)
     if options.pysyncobj:
         system = pysyncobj(system.python, PYSYNCOBJ_KIND)
-    state = State(system, options.rows, BATCH_BYTES if options.large_values else NOTE_BYTES)
+    note_bytes = BATCH_BYTES if options.large_values else NOTE_BYTES
+    state = State(system, options.rows, note_bytes, SERVE if options.serve else EMBEDDED)
     pace = SHORT if options.short else state.pace()
 
     keeps_logs = options.dir is not None

@@ -18,12 +18,12 @@ DASH = "–"
 def section(found: Figures, _amounts: Figures) -> list[str]:
     """Return the paragraphs and tables of the page."""
     states = found["states"]
-    steady_head = ["steady writes", "s", "longest wait, ms", "elections"]
-    memory_head = ["resting, MiB", "peak ÷ resting", "child, MiB"]
     return [
         "Three processes replicate a dictionary of rows with five fields, which are plain dicts or typed "
-        "dataclasses. One caller in the leader's process writes without a pause. A *wait* lasts from one "
-        "acknowledgement to the next, and *elections* are changes of the term. Each state is measured once.",
+        "dataclasses. One caller writes without a pause: a thread in the leader's process if the nodes are "
+        "*embedded*, and a `RaftClient` in a fourth process if they run with `super-raft serve`. A *wait* "
+        "lasts from one acknowledgement to the next, and *elections* are changes of the term. Each state is "
+        "measured once.",
         f"From {LONG_FROM_ROWS:,} rows on, the caller writes for {LONG.seconds:g} s, with the default "
         f"settings except for `snapshot_every_entries: {LONG.snapshot_every_entries}`. With the other "
         f"states, it writes for {SHORT.seconds:g} s, with `snapshot_every_entries: "
@@ -33,19 +33,36 @@ def section(found: Figures, _amounts: Figures) -> list[str]:
         "Memory is the resident size of the node's own process, for the node with the highest ratio. Its "
         "resting size is the lowest of that time. *Child* is the largest private memory of a node's forked "
         "children, sampled five times a second.",
-        table([*steady_head, *memory_head], map(_steady_row, states)),
+        _steady_table(states),
         "The same caller writes during four events. *Growth* fills the empty state, with commands of "
         f"{BATCH_ROWS} rows or of one large value. In a *restart*, a killed Raft follower loads its own "
         "snapshot and catches up. *Backup* is `super-raft backup`. A *catch-up* is a restart after the other "
         "nodes have compacted their logs, so the Raft follower also receives and loads their snapshot.",
-        table(["s / longest wait, ms / elections", *EVENTS], map(_events_row, states)),
+        _events_table(states),
         *_problems(states),
     ]
 
 
+def huge_section(found: Figures, _amounts: Figures) -> list[str]:
+    """Return the same tables for the largest size."""
+    states = found["states"]
+    text = "The method is that of the [large states](#large-states)."
+    return [text, _steady_table(states), _events_table(states), *_problems(states)]
+
+
+def _steady_table(states: list[Figures]) -> str:
+    steady_head = ["steady writes", "s", "longest wait, ms", "elections"]
+    memory_head = ["resting, MiB", "peak ÷ resting", "child, MiB"]
+    return table([*steady_head, *memory_head], map(_steady_row, states))
+
+
+def _events_table(states: list[Figures]) -> str:
+    return table(["s / longest wait, ms / elections", *EVENTS], map(_events_row, states))
+
+
 def _label(state: Figures) -> str:
     unit = "× 1 MB" if state["note_bytes"] == BATCH_BYTES else "rows"
-    kind = "PySyncObj" if state["kind"] == PYSYNCOBJ_KIND else state["kind"]
+    kind = "PySyncObj" if state["kind"] == PYSYNCOBJ_KIND else f"{state['kind']}, {state['way']}"
     return f"{state['rows']:,} {unit}, {kind}"
 
 

@@ -353,6 +353,12 @@ class Requests:
     def status(self) -> Status:
         return self._system.status()
 
+    def has_row(self, key: int) -> bool:
+        try:
+            return self._system.read(key) is not None
+        except self._system.passing_errors:
+            return False
+
     def write_keys(self) -> None:
         """Write the rows that the loads use, so that every read finds one."""
         with ThreadPoolExecutor(50) as pool:

@@ -67,7 +67,7 @@ make bench BENCH="--only million --million 200000"  # selected cases with other 
 sudo make bench BENCH="--only cost"                 # beside Prometheus: 23 minutes
 make bench BENCH="--only machine,raft-client"       # a StateMachine and a RaftClient: 8 minutes
 make bench BENCH="--only states"                    # large states: 15 minutes
-.venv/bin/python -m bench.large_state --rows 1000000 --typed  # one large state, as JSON; see --help
+.venv/bin/python -m bench.large_state --typed --serve  # one large state, as JSON; see --help
 make bench BENCH="--only clients"                   # client failover: 4 minutes
 sudo make bench BENCH="--only probes --record"      # repeat one case, and rewrite its section
 sudo make bench BENCH="--only distance"             # three continents, beside etcd: 10 minutes
@@ -542,6 +542,7 @@ _SECTIONS: dict[str, tuple[str, Callable[[Any, Found], list[str]]]] = {
     "machine": ("A state machine of your own, compared with PySyncObj", own_machine.section),
     "raft-client": ("RaftClient, compared with a Python client of etcd", raft_client.section),
     "states": ("Large states", large_state_page.section),
+    "huge-states": ("Very large states", large_state_page.huge_section),
     "recovery": ("Failover and memory of a state machine", machine_recovery.section),
     "sizes": ("Reads through a Raft follower, large values, five nodes", _sizes),
     "scripts": ("Scripts", _scripts),

@@ -242,7 +242,8 @@ cases:
       typed: [12622, 11999, 10381, 9535]
   states:
     states:
-    - kind: plain
+    - way: embedded in 0.14.0
+      kind: plain
       rows: 10000
       note_bytes: 16
       growth: {seconds: 0.3049, writes: 165, longest_wait_ms: 7.428, elections: 0}
@@ -250,7 +251,8 @@ cases:
       restart: {seconds: 0.7689, writes: 638, longest_wait_ms: 16.61, elections: 0}
       backup: {seconds: 0.653, writes: 517, longest_wait_ms: 5.923, elections: 0, megabytes: 0.6669}
       catch-up: {seconds: 1.106, writes: 924, longest_wait_ms: 13.54, elections: 0}
-    - kind: typed
+    - way: embedded in 0.14.0
+      kind: typed
       rows: 10000
       note_bytes: 16
       growth: {seconds: 0.4855, writes: 144, longest_wait_ms: 16.91, elections: 0}
@@ -258,7 +260,8 @@ cases:
       restart: {seconds: 0.7764, writes: 601, longest_wait_ms: 20.75, elections: 0}
       backup: {seconds: 0.5819, writes: 444, longest_wait_ms: 9.689, elections: 0, megabytes: 0.7279}
       catch-up: {seconds: 1.153, writes: 813, longest_wait_ms: 21.23, elections: 0}
-    - kind: plain
+    - way: embedded in 0.14.0
+      kind: plain
       rows: 100000
       note_bytes: 16
       growth: {seconds: 1.271, writes: 558, longest_wait_ms: 14.13, elections: 0}
@@ -266,7 +269,8 @@ cases:
       restart: {seconds: 0.978, writes: 774, longest_wait_ms: 10.31, elections: 0}
       backup: {seconds: 1.003, writes: 728, longest_wait_ms: 10.4, elections: 0, megabytes: 7.015}
       catch-up: {seconds: 1.495, writes: 1043, longest_wait_ms: 16.51, elections: 0}
-    - kind: typed
+    - way: embedded in 0.14.0
+      kind: typed
       rows: 100000
       note_bytes: 16
       growth: {seconds: 2.544, writes: 554, longest_wait_ms: 16.89, elections: 0}
@@ -274,7 +278,8 @@ cases:
       restart: {seconds: 1.964, writes: 1404, longest_wait_ms: 20.32, elections: 0}
       backup: {seconds: 1.27, writes: 1019, longest_wait_ms: 9.94, elections: 0, megabytes: 7.616}
       catch-up: {seconds: 3.197, writes: 2379, longest_wait_ms: 68.8, elections: 0}
-    - kind: plain
+    - way: embedded in 0.14.0
+      kind: plain
       rows: 1000000
       note_bytes: 16
       growth: {seconds: 16.5, writes: 4627, longest_wait_ms: 147.7, elections: 0}
@@ -282,7 +287,8 @@ cases:
       restart: {seconds: 4.449, writes: 3774, longest_wait_ms: 15.87, elections: 0}
       backup: {seconds: 6.49, writes: 5257, longest_wait_ms: 35.12, elections: 0, megabytes: 73.62}
       catch-up: {seconds: 9.67, writes: 5693, longest_wait_ms: 46.28, elections: 0}
-    - kind: typed
+    - way: embedded in 0.14.0
+      kind: typed
       rows: 1000000
       note_bytes: 16
       growth: {seconds: 27.97, writes: 4480, longest_wait_ms: 137.9, elections: 0}
@@ -290,7 +296,34 @@ cases:
       restart: {seconds: 16.88, writes: 12615, longest_wait_ms: 205.6, elections: 0}
       backup: {seconds: 14.25, writes: 12578, longest_wait_ms: 56.72, elections: 0, megabytes: 79.62}
       catch-up: {seconds: 29.01, writes: 20816, longest_wait_ms: 149.5, elections: 0}
-    - kind: plain
+    - way: embedded in 0.14.0
+      kind: plain
+      rows: 200
+      note_bytes: 1000000
+      growth: {seconds: 4.753, writes: 229, longest_wait_ms: 265.8, elections: 0}
+      steady: {seconds: 12.22, writes: 11480, longest_wait_ms: 126.3, elections: 0, resting_mib: 263.7, peak_mib: 267.0, child_mib: 392.0}
+      restart: {seconds: 2.112, writes: 1285, longest_wait_ms: 15.96, elections: 0}
+      backup: {seconds: 17.33, writes: 15155, longest_wait_ms: 88.04, elections: 0, megabytes: 200.0}
+      catch-up: {seconds: 4.007, writes: 2071, longest_wait_ms: 75.91, elections: 0}
+    - way: embedded in 0.14.0
+      kind: typed
+      rows: 200
+      note_bytes: 1000000
+      growth: {seconds: 4.359, writes: 228, longest_wait_ms: 47.44, elections: 0}
+      steady: {seconds: 12.09, writes: 9793, longest_wait_ms: 32.16, elections: 0, resting_mib: 261.8, peak_mib: 265.0, child_mib: 392.0}
+      restart: {seconds: 2.17, writes: 1153, longest_wait_ms: 33.98, elections: 0}
+      backup: {seconds: 18.45, writes: 12879, longest_wait_ms: 69.83, elections: 0, megabytes: 200.0}
+      catch-up: {seconds: 4.573, writes: 1900, longest_wait_ms: 121.5, elections: 0}
+    - way: embedded in 0.14.0
+      kind: unbatched
+      rows: 1000000
+      note_bytes: 16
+      growth: {seconds: 22.62, writes: 4711, longest_wait_ms: 548.8, elections: 0}
+      steady: {seconds: 70.14, writes: 37243, longest_wait_ms: 589.7, elections: 0, resting_mib: 584.2, peak_mib: 595.7, child_mib: 573.4}
+  huge-states:
+    states:
+    - way: embedded in 0.14.0
+      kind: plain
       rows: 3000000
       note_bytes: 16
       growth: {seconds: 45.21, writes: 13570, longest_wait_ms: 247.4, elections: 0}
@@ -298,7 +331,8 @@ cases:
       restart: {seconds: 10.96, writes: 9357, longest_wait_ms: 37.95, elections: 0}
       backup: {seconds: 17.74, writes: 12268, longest_wait_ms: 103.5, elections: 0, megabytes: 223.6}
       catch-up: {seconds: 27.91, writes: 14457, longest_wait_ms: 109.9, elections: 0}
-    - kind: typed
+    - way: embedded in 0.14.0
+      kind: typed
       rows: 3000000
       note_bytes: 16
       growth: {seconds: 101.5, writes: 13319, longest_wait_ms: 953.7, elections: 1}
@@ -314,27 +348,6 @@ cases:
       restart: {seconds: 39.59, writes: 27927, longest_wait_ms: 120.4, elections: 0}
       backup: {seconds: 63.98, writes: 43675, longest_wait_ms: 302.9, elections: 0, megabytes: 241.6}
       catch-up: {seconds: 86.18, writes: 56060, longest_wait_ms: 149.7, elections: 0}
-    - kind: plain
-      rows: 200
-      note_bytes: 1000000
-      growth: {seconds: 4.753, writes: 229, longest_wait_ms: 265.8, elections: 0}
-      steady: {seconds: 12.22, writes: 11480, longest_wait_ms: 126.3, elections: 0, resting_mib: 263.7, peak_mib: 267.0, child_mib: 392.0}
-      restart: {seconds: 2.112, writes: 1285, longest_wait_ms: 15.96, elections: 0}
-      backup: {seconds: 17.33, writes: 15155, longest_wait_ms: 88.04, elections: 0, megabytes: 200.0}
-      catch-up: {seconds: 4.007, writes: 2071, longest_wait_ms: 75.91, elections: 0}
-    - kind: typed
-      rows: 200
-      note_bytes: 1000000
-      growth: {seconds: 4.359, writes: 228, longest_wait_ms: 47.44, elections: 0}
-      steady: {seconds: 12.09, writes: 9793, longest_wait_ms: 32.16, elections: 0, resting_mib: 261.8, peak_mib: 265.0, child_mib: 392.0}
-      restart: {seconds: 2.17, writes: 1153, longest_wait_ms: 33.98, elections: 0}
-      backup: {seconds: 18.45, writes: 12879, longest_wait_ms: 69.83, elections: 0, megabytes: 200.0}
-      catch-up: {seconds: 4.573, writes: 1900, longest_wait_ms: 121.5, elections: 0}
-    - kind: unbatched
-      rows: 1000000
-      note_bytes: 16
-      growth: {seconds: 22.62, writes: 4711, longest_wait_ms: 548.8, elections: 0}
-      steady: {seconds: 70.14, writes: 37243, longest_wait_ms: 589.7, elections: 0, resting_mib: 584.2, peak_mib: 595.7, child_mib: 573.4}
   recovery:
     failover_ms:
       installed: [109.4, 52.75, 79.05, 45.89, 36.55, 89.4, 37.91, 52.53, 46.26, 85.6, 29.09, 31.46, 38.19, 36.32, 58.94, 40.74, 45.86, 50.14, 44.13, 65.68, 39.8, 60.77, 35.33, 48.49, 60.19]
@@ -805,3 +818,5 @@ repeated:
       v=7.0.15, etcd: 'etcd Version: 3.4.23', load: 0.93, against: 'super-node 0.13.0, compiled, commit 02189d34', minutes: 59.3}
   states: {started: '2027-01-09 22:17 UTC', commit: 78e424ec, cpu: AMD EPYC, cores: 2, memory_gib: 23.5, kernel: 7.3.0-fc-v892, python: 3.14.8, program: 'super-node 0.14.0, compiled', redis: Redis server
       v=7.0.15, etcd: 'etcd Version: 3.4.23', load: 0.93, against: 'super-node 0.13.0, compiled, commit 02189d34', minutes: 59.3}
+  huge-states: {started: '2027-01-09 22:17 UTC', commit: 78e424ec, cpu: AMD EPYC, cores: 2, memory_gib: 23.5, kernel: 7.3.0-fc-v892, python: 3.14.8, program: 'super-node 0.14.0, compiled', redis: Redis
+      server v=7.0.15, etcd: 'etcd Version: 3.4.23', load: 0.93, against: 'super-node 0.13.0, compiled, commit 02189d34', minutes: 59.3}

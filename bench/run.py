@@ -33,7 +33,7 @@ class Amounts:
     distance_failures: int = 10  # killed leaders, and as many dark sites
     distance_mb: float = 50.0  # in the backup and the snapshot
     machine_rounds: int = 4  # of the cases "machine" and "raft-client"
-    state_rows: int = 3_000_000  # of the largest state of the case "states"; its large values shrink alike
+    state_rows: int = 3_000_000  # of the case "huge-states"; those of "states" shrink alike
 
 
 @dataclass(frozen=True, slots=True)

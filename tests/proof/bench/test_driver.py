@@ -116,6 +116,7 @@ def test_the_previous_release_is_that_of_the_run_which_measured_the_loads() -> N
 def test_a_large_state_that_fails_keeps_the_figures_before_the_failure() -> None:
     growth = {"seconds": 9.0, "longest_wait_ms": 700.0, "elections": 2}
     state = {
+        "way": "serve",
         "kind": "plain",
         "rows": 5000,
         "note_bytes": 16,
@@ -124,7 +125,7 @@ def test_a_large_state_that_fails_keeps_the_figures_before_the_failure() -> None
         "failed": "stuck",
     }
     text = sections({"amounts": {}, "cases": {"states": {"states": [state]}}})
-    assert "| 5,000 rows, plain | 9.0 / 700 / 2 | – | – | – |" in text
+    assert "| 5,000 rows, plain, serve | 9.0 / 700 / 2 | – | – | – |" in text
     assert "`stuck`" in text
 
 

@@ -82,9 +82,11 @@ def test_a_case_fills_its_table(tmp_path: Path, case: str, row: str) -> None:
     assert row in measured(case, tmp_path)[1]
 
 
-def test_a_large_state_has_every_phase(tmp_path: Path) -> None:
+@pytest.mark.parametrize("way", [large_state.EMBEDDED, large_state.SERVE])
+def test_a_large_state_has_every_phase(tmp_path: Path, way: str) -> None:
     system = builds(Run(SMALL, tmp_path, print))[0]._replace(kind=TYPED)
-    figures = large_state.measure(large_state.State(system, 1000), large_state.Pace(1, 1, 200), tmp_path)
+    state = large_state.State(system, 1000, way=way)
+    figures = large_state.measure(state, large_state.Pace(1, 1, 200), tmp_path)
 
     assert "failed" not in figures and "missing" not in figures["steady"]
     assert all(figures[phase]["longest_wait_ms"] > 0 for phase in large_state.PHASES)

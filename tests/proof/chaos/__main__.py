@@ -4,6 +4,7 @@ python -m tests.proof.chaos --minutes 5 [--nodes 3|5] [--faults disk,…] [--see
 python -m tests.proof.chaos --minutes 30 --mixes all [--out DIR]     all mixes, one after the other
 python -m tests.proof.chaos --minutes 5 --machine     the nodes replicate a user's StateMachine
 python -m tests.proof.chaos --minutes 5 --machine --rows 100000     with a large state
+python -m tests.proof.chaos --minutes 5 --machine --serve     with `super-raft serve` and clients
 """
 
 from __future__ import annotations
@@ -31,6 +32,8 @@ def main() -> int:
     given, parser = _arguments()
     if given.rows < 0 or (given.rows and not given.machine):
         parser.error("--rows requires a positive number, and --machine (MACHINE=1)")
+    if given.serve and not given.machine:
+        parser.error("--serve requires --machine (MACHINE=1)")
     out = (given.out or Path(tempfile.mkdtemp(prefix="super-node-chaos-"))).resolve()
     failed = []
     try:
@@ -44,7 +47,7 @@ def main() -> int:
         options = Options(
             out / name, given.minutes * 60, given.seed + number, mix.nodes, kinds[name],
             lease_reads=mix.lease_reads, power=mix.power, secure=given.secure, older=given.older,
-            rows=given.rows,
+            rows=given.rows, serve=given.serve,
         )  # fmt: skip
         if mix.claims:
             options.period_s = 0
@@ -109,6 +112,7 @@ def _arguments() -> tuple[argparse.Namespace, argparse.ArgumentParser]:
         "--machine", action="store_true", help="each node is a program with its own StateMachine"
     )
     parser.add_argument("--rows", type=int, default=0, help="with --machine: the size of a large state")
+    parser.add_argument("--serve", action="store_true", help="with --machine: the nodes are super-raft serve")
     parser.add_argument("--out", type=Path, metavar="DIR", help="for the runs in which something was wrong")
     return parser.parse_args(), parser
 

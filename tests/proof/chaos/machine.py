@@ -4,7 +4,8 @@ The faults and the rounds are those of run.py. Each write also has a tag, whose 
 counts. After each round, the counts must agree with what the clients were told.
 
 Half of the workers call a node directly. The others use a RaftClient: either one in a node's program, whose
-connections the network's faults strike, or one in this process, which outlives the nodes.
+connections the network's faults strike, or one in this process, which outlives the nodes. With `serve`,
+the nodes run with `super-raft serve`, and all workers use a RaftClient.
 
 With `rows`, the machine is filled before the first fault. At the end, every node must have each row intact.
 """
@@ -51,6 +52,7 @@ EXTRA_ROUNDS = 10  # for a run that has not seen everything in REQUIRED when its
 REPLACED = "members replaced after a lost disk"
 INSTALLED = "snapshots installed on lagging nodes"
 CLIENT_WRITES = "writes acknowledged to RaftClients"
+NODE_WATCHES = "watches that fired on nodes"
 PATIENCE_S = 20.0  # how long the harness, which may lack the processor, waits for a future that must end
 RENEWAL_CHANCE = 0.02  # that a short-lived RaftClient is replaced before a call
 ROWS_PER_CALL = 2000  # so that apply() and query() take a few milliseconds
@@ -62,7 +64,7 @@ REQUIRED = {
     "agreed digest index": (),
     "snapshots taken": (),
     CLIENT_WRITES: (),
-    "watches that fired on nodes": (),
+    NODE_WATCHES: (),
     "watches that fired on RaftClients": (),
     INSTALLED: ("kill",),
     "members added": ("grow",),
@@ -98,6 +100,7 @@ class MachineCluster(ChaosCluster):
     threads = RAFT_THREADS | {"server"}
     replace_advice = "call remove_member({id})"
     digest_interval_s = DIGEST_INTERVAL_S
+    is_served = False  # whether the nodes run with `super-raft serve`
 
     def make_room(self, rows: int) -> None:
         """Raise the limits for a large state. Call it before start()."""
@@ -122,6 +125,7 @@ class MachineCluster(ChaosCluster):
                 f"CHAOS_PROGRAM={PROGRAM}",
                 f"CHAOS_HOST={address['host']}",
                 f"CHAOS_PORT={address['client_port']}",
+                f"CHAOS_SERVE={'1' if self.is_served else ''}",
             ]
             super().start(node, before=[*variables, *before])
 
@@ -285,10 +289,10 @@ class MachineWork(Work):
         """Return one of the four kinds of clients, by the number in its name."""
         position = int(name.removeprefix("c")) % 10
         arguments = (name, self._seed, lambda: self.targets, self.findings)
-        if position in (1, 5, 9):
-            return RemoteClient(*arguments)
         if position in (3, 7):
             return LocalClient(*arguments, lambda: self.settings, is_short_lived=position == 7)
+        if position in (1, 5, 9) or self._cluster.is_served:
+            return RemoteClient(*arguments)
         return Client(*arguments)
 
     def aim(self, generation: int) -> None:
@@ -360,6 +364,7 @@ class MachineRun(Run):
             lease_reads=options.lease_reads,
         )
         stack.callback(cluster.stop)
+        cluster.is_served = options.serve
         cluster.make_room(options.rows)
         cluster.start()
         cluster.ready()
@@ -472,6 +477,8 @@ class MachineRun(Run):
     def _not_seen(self) -> list[str]:
         missing = []
         for name, kinds in REQUIRED.items():
+            if name == NODE_WATCHES and self.options.serve:
+                continue
             if set(kinds) <= set(self.options.kinds) and not self.report.machine.get(name):
                 missing.append(name)
         return missing

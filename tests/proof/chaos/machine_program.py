@@ -14,6 +14,9 @@ ordinary clients and faults:
     RAFT INFO, RAFT DIGEST, PING           status(); the number of applied commands and a hash of the state
 
 NotAppliedError is sent as CLUSTERDOWN, and IndeterminateError as INDETERMINATE. The program repeats no call.
+
+With CHAOS_SERVE, the process is `super-raft serve` instead of a program with an embedded node. The port is
+then a thread beside that command, through which the harness inspects the node and reaches a RaftClient.
 """
 
 from __future__ import annotations
@@ -43,6 +46,9 @@ from super_node import (
     StateMachine,
     load_settings,
 )
+from super_node.raft.cli import serve as serve_command
+from super_node.raft.cli.main import run_program
+from super_node.raft.node import own_process
 
 log = logging.getLogger("program")
 
@@ -253,6 +259,8 @@ async def serve_client(
 
 
 async def serve(node: RaftNode) -> None:
+    while node.status().state in ("new", "starting"):  # a reply to PING means that the node has started
+        await asyncio.sleep(0.01)
     host = os.environ["CHAOS_HOST"]
     port = int(os.environ["CHAOS_PORT"])
     client = RaftClient(settings=node.settings, machine=Store)
@@ -271,7 +279,23 @@ def configure_logging(node_id: int) -> None:
     logging.basicConfig(level=logging.INFO, format=line, datefmt="%Y-%m-%dT%H:%M:%S")
 
 
-def main() -> int:
+def open_port(node: RaftNode) -> None:
+    threading.Thread(target=asyncio.run, args=(serve(node),), name="server", daemon=True).start()
+
+
+def run_served() -> int:
+    """Run `super-raft serve` with this program's arguments."""
+
+    def own_process_and_open_port(node: RaftNode) -> None:
+        own_process(node)
+        open_port(node)
+
+    serve_command.own_process = own_process_and_open_port
+    sys.argv[1:1] = ["serve", "__main__:Store"]
+    return run_program()
+
+
+def run_embedded() -> int:
     parser = argparse.ArgumentParser()
     parser.add_argument("--id", type=int, required=True)
     parser.add_argument("--config", required=True)
@@ -285,11 +309,11 @@ def main() -> int:
         log.critical("cannot start: %s", error)
         return 1
 
-    threading.Thread(target=asyncio.run, args=(serve(node),), name="server", daemon=True).start()
+    open_port(node)
     node.wait()
     node.stop()
     return node.exit_code
 
 
 if __name__ == "__main__":
-    sys.exit(main())
+    sys.exit(run_served() if os.environ.get("CHAOS_SERVE") else run_embedded())

@@ -52,7 +52,7 @@ class Options:
     """What to run. kinds: of faults; power: a kill loses what was not synced; secure: see Cluster;
     least_rounds: however long they take; period_s: the length of a pay period, or 0 for a run without health
     checks, fleet changes and payouts; older: the commit of a release that the nodes with odd ids run;
-    rows: with which a MachineRun fills its machine first."""
+    rows: with which a MachineRun fills its machine first; serve: its nodes run with `super-raft serve`."""
 
     directory: Path
     seconds: float
@@ -69,6 +69,7 @@ class Options:
     period_s: float = 15.0
     older: str = ""
     rows: int = 0
+    serve: bool = False
 
 
 @dataclass

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from tests.proof.chaos.history import FAILED, OK, UNKNOWN, Operation
-from tests.proof.chaos.machine import REQUIRED, MachineRun, check_applications, check_rows
+from tests.proof.chaos.machine import NODE_WATCHES, REQUIRED, MachineRun, check_applications, check_rows
 from tests.proof.chaos.machine_program import Store
 from tests.proof.chaos.run import Options
 
@@ -19,9 +19,10 @@ KINDS = ("kill", "pause", "alone", "halves", "transfer", "grow", "shrink", "rot"
 @pytest.mark.timeout(480)
 @pytest.mark.needs_tool("ip")
 @pytest.mark.needs_tool("iptables")
-def test_a_users_machine_survives_a_short_run_with_tls(tmp_path: Path) -> None:
+@pytest.mark.parametrize("serve", [False, True], ids=["embedded", "serve"])
+def test_a_users_machine_survives_a_short_run_with_tls(tmp_path: Path, serve: bool) -> None:
     options = Options(
-        tmp_path / "run", 25, seed=4, kinds=KINDS, round_s=9, power=True, secure=True, rows=3000
+        tmp_path / "run", 25, seed=4, kinds=KINDS, round_s=9, power=True, secure=True, rows=3000, serve=serve
     )
     report = MachineRun(options, lambda _: None).run()
 
@@ -29,7 +30,7 @@ def test_a_users_machine_survives_a_short_run_with_tls(tmp_path: Path) -> None:
     assert report.machine["writes acknowledged"] > 200
     assert report.machine["rows checked on each node"] == 3000
     for name in REQUIRED:
-        assert report.machine[name] > 0, name
+        assert (report.machine.get(name, 0) > 0) != (serve and name == NODE_WATCHES), name
 
 
 @pytest.mark.parametrize(("outcome", "allowed"), [(OK, [1]), (FAILED, [0]), (UNKNOWN, [0, 1])])

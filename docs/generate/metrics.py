@@ -22,8 +22,8 @@ the standard `process_*` and `python_info` metrics. If the cluster has users, th
 - A `peer` label is the other node's id."""
 
 _LIBRARY = """\
-A node with [your own machine](../guides/state-machine.md#operate-it) has these metrics instead, once you
-register a `RaftCollector`. Each also has the label `node`."""
+A node with [your own machine](../guides/state-machine.md#operate-it) has these metrics instead, through
+`super-raft serve --http` or a `RaftCollector`. Each also has the label `node`."""
 
 
 def page() -> Blocks:

@@ -1,10 +1,9 @@
 """A booking service, whose web workers are clients of three nodes. It needs fastapi and uvicorn.
 
-python booking.py ID               # for each of the nodes 1, 2 and 3
-uvicorn booking:app --workers 4    # http://127.0.0.1:8000/docs shows the API
+super-raft serve booking:Hotel --id N    # for each of the nodes 1, 2 and 3
+uvicorn booking:app --workers 4          # http://127.0.0.1:8000/docs shows the API
 """
 
-import sys
 from dataclasses import dataclass, field
 from datetime import UTC, date, datetime
 from decimal import Decimal
@@ -13,7 +12,7 @@ from uuid import UUID
 
 from fastapi import FastAPI, Request
 from fastapi.responses import JSONResponse
-from super_raft import RaftClient, RaftNode, StateMachine
+from super_raft import RaftClient, StateMachine
 
 
 class Room(Enum):
@@ -89,9 +88,3 @@ async def free_rooms(night: date) -> list[Room]:
 @app.exception_handler(TakenError)
 async def conflict(_request: Request, error: TakenError) -> JSONResponse:
     return JSONResponse({"detail": str(error)}, status_code=409)
-
-
-if __name__ == "__main__":
-    with RaftNode(int(sys.argv[1]), machine=Hotel()) as node:
-        node.wait()
-    sys.exit(node.exit_code)

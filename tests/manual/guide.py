@@ -58,6 +58,10 @@ class Terminals(ExitStack):
         self.callback(_kill_group, process.pid)
         return process
 
+    def serve(self, machine: str, node_id: int, package: str = "super_raft") -> subprocess.Popen[bytes]:
+        """Start `super-raft serve`. Like the installed script, it lacks the working directory in its path."""
+        return self.start("node", "-P", "-c", _super_raft(package), "serve", machine, "--id", str(node_id))
+
     def printed(self, name: str) -> list[str]:
         return (self._folder / f"terminal-{name}").read_text().splitlines()
 
@@ -74,9 +78,14 @@ class Terminals(ExitStack):
 
     def wait_for_leader(self, package: str) -> int:
         """Return the leader's id once `super-raft status` succeeds."""
-        library = package if package == "super_raft" else f"{package}.raft"
-        status = f"import sys, {library}.cli.main as cli; sys.exit(cli.main(['status', '--json']))"
-        return int(eventually(lambda: re.findall(r'"leader": (\d)', self.output("-c", status)))[0])
+        status = ("-c", _super_raft(package), "status", "--json")
+        return int(eventually(lambda: re.findall(r'"leader": (\d)', self.output(*status)))[0])
+
+
+def _super_raft(package: str) -> str:
+    """Return the program `super-raft`, which the product has but does not install."""
+    library = package if package == "super_raft" else f"{package}.raft"
+    return f"import sys, {library}.cli.main as cli; sys.exit(cli.run_program())"
 
 
 def _kill_group(pid: int) -> None:
@@ -88,7 +97,7 @@ def follow_the_steps(folder: Path, python: str, variables: Mapping[str, str], pa
     """Start three nodes and a worker, add jobs, kill the leader, and start it again."""
     save_files(folder, package)
     with Terminals(folder, python, variables) as terminals:
-        nodes = {node_id: terminals.start("node", "jobs.py", "node", str(node_id)) for node_id in (1, 2, 3)}
+        nodes = {node_id: terminals.serve("jobs:Jobs", node_id, package) for node_id in (1, 2, 3)}
         leader_id = terminals.wait_for_leader(package)
         for number in range(1, JOBS + 1):
             assert f"number={number}" in terminals.output("jobs.py", "add", f"text {number}")
@@ -98,7 +107,7 @@ def follow_the_steps(folder: Path, python: str, variables: Mapping[str, str], pa
         nodes[leader_id].kill()
         eventually(lambda: len(terminals.printed("worker")) == JOBS, "the last job")
 
-        terminals.start("node", "jobs.py", "node", str(leader_id))
+        terminals.serve("jobs:Jobs", leader_id, package)
         terminals.output("jobs.py", "add", f"text {JOBS + 1}")
         eventually(lambda: len(terminals.printed("worker")) > JOBS, "the next job")
         assert terminals.printed("worker") == [f"finished job {n}: text {n}" for n in range(1, JOBS + 2)]

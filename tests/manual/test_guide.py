@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import re
+import subprocess
 import sys
 from pathlib import Path
 from typing import Any
@@ -32,3 +34,12 @@ def test_the_guides_test_passes(tmp_path: Path, monkeypatch: pytest.MonkeyPatch)
     exec(TEST.replace("7101", str(free_port())).replace("super_raft", "super_node"), names)
     names["test_a_job_survives_a_restart"](tmp_path / "data")
     del sys.modules["jobs"]
+
+
+@pytest.mark.needs_tool("systemd-analyze")
+def test_systemd_accepts_the_guides_unit(tmp_path: Path) -> None:
+    (unit,) = re.findall(r"(?s)```ini\n(.*?)```", GUIDE)
+    file = tmp_path / "jobs@1.service"
+    file.write_text(unit.replace("/opt/jobs/.venv/bin/super-raft", sys.executable))
+    done = subprocess.run(["systemd-analyze", "verify", file], capture_output=True, text=True, check=False)
+    assert done.returncode == 0 and file.name not in done.stderr, done.stderr

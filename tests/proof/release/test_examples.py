@@ -68,7 +68,7 @@ def test_four_web_workers_book_each_room_once_with_the_wheel(installed: Environm
         return requests.post(f"{url}/bookings", json=booking, timeout=60)
 
     with terminals_for("booking", installed, tmp_path) as terminals:
-        nodes = {node_id: terminals.start("node", "booking.py", str(node_id)) for node_id in (1, 2, 3)}
+        nodes = {node_id: terminals.serve("booking:Hotel", node_id) for node_id in (1, 2, 3)}
         terminals.start("web", "-m", "uvicorn", "booking:app", "--workers", "4", "--port", str(port))
         leader_id = terminals.wait_for_leader("super_raft")
         eventually(lambda: requests.get(f"{url}/free-rooms/{nights[0]}", timeout=60).ok, "a web worker")

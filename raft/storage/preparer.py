@@ -42,6 +42,7 @@ class SegmentPreparer:
         self._changed = threading.Condition()  # guards the attributes in this block
         self._wanted = True  # whether a file has been requested, or is being created
         self._ready: Segment | None = None
+        self._is_awaited = False  # whether take() waits for that file
         self._stopping = False
         self._count = 0  # a counter for the names of the temporary files
         # The error that ended the thread. The log store checks it before every append.
@@ -62,10 +63,12 @@ class SegmentPreparer:
         with self._changed:
             if self._ready is None:
                 self._wanted = True
+                self._is_awaited = True
                 self._changed.notify_all()
             while self._wanted and self.failure is None:
                 self._disk.watched("wait for the next log file", self._directory, self._changed.wait, WAIT_S)
 
+            self._is_awaited = False
             file = self._ready
             self._ready = None
             # Request the next file. On a full disk the thread retries at its own pace instead.
@@ -118,13 +121,16 @@ class SegmentPreparer:
         self._count += 1
         path = self._directory / f"prealloc-{self._count}.tmp"
         try:
-            return new_file(self._disk, path, self._size)
+            return new_file(self._disk, path, self._size, self._has_time)
         except OSError as error:
             if not is_full(error):
                 raise
             self._log_full(f"{path}: {error}")
             self._retry_s = COSTLY_RETRY_S
             return None
+
+    def _has_time(self) -> bool:
+        return not (self._is_awaited or self._stopping)
 
     def _is_full(self) -> bool:
         return self._disk.free_bytes(self._directory) < self._size + SPARE_BYTES

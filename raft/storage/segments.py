@@ -10,6 +10,7 @@ import contextlib
 import re
 from array import array
 from bisect import bisect_left, bisect_right
+from collections.abc import Callable
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -67,13 +68,16 @@ class Segment:
         return self.offsets[position] if position < len(self.offsets) else self.end
 
 
-def new_file(disk: Disk, path: Path, size: int) -> Segment:
+def new_file(disk: Disk, path: Path, size: int, has_time: Callable[[], bool] = lambda: False) -> Segment:
     """Create a zero-filled, fsynced file, and return it as a Segment that is not part of the log yet.
 
     On failure, remove the file and raise OSError, with ENOSPC if the disk is full.
 
     The zeros make each later fdatasync cheaper. Unlike a write that extends the file, a write to blocks that
     are already allocated and fsynced changes no metadata.
+
+    While has_time() is true, each small piece is synced, so that the log's writes need not wait for the whole
+    file. Otherwise there is only one sync, because many would keep a node with a slow disk waiting too long.
     """
     with contextlib.suppress(FileNotFoundError):
         disk.unlink(path)
@@ -81,9 +85,8 @@ def new_file(disk: Disk, path: Path, size: int) -> Segment:
     file = Segment(path, 0, array("Q"), HEADER_SIZE, size, fd)
 
     try:
-        # Sync in small steps, so that other writes need not wait for the whole file.
         for offset in range(0, size, len(_ZEROS)):
-            disk.write(fd, _ZEROS[: size - offset], offset, sync=True)
+            disk.write(fd, _ZEROS[: size - offset], offset, sync=has_time())
         disk.fsync(fd)
     except BaseException:
         discard(disk, file)

@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import os
 import random
+import threading
 from pathlib import Path
+from typing import Any
 
 import pytest
 
@@ -322,6 +324,30 @@ def test_the_preparer_keeps_a_file_ready() -> None:
     assert "create prealloc-now.tmp" not in disk.calls
     assert "create prealloc-5.tmp" in disk.calls
     assert reopen(disk) == make_entries(1, 40)
+
+
+@pytest.mark.parametrize("prepare_ahead", [True, False])
+def test_an_entry_that_waits_for_a_file_waits_for_few_syncs(prepare_ahead: bool) -> None:
+    """At half a second for each sync, 64 of them would stop a new node."""
+    is_waiting = threading.Event()
+
+    class SlowDisk(FaultyDisk):
+        def watched(self, operation: str, *arguments: Any) -> Any:
+            if operation == "wait for the next log file":
+                is_waiting.set()
+            return super().watched(operation, *arguments)
+
+        def fdatasync(self, fd: int) -> None:
+            assert not prepare_ahead or is_waiting.wait(60)
+            super().fdatasync(fd)
+
+    disk = SlowDisk(sector=1 << 20)
+    disk.mkdir(DIRECTORY)
+    store = open_store(disk, segment_bytes=4 << 20, prepare_ahead=prepare_ahead)
+    store.append(make_entries(1, 1))
+    store.close()
+    name = "prealloc-1.tmp" if prepare_ahead else "prealloc-now.tmp"
+    assert disk.calls.count(f"fdatasync {name}") <= 2 and f"fsync {name}" in disk.calls
 
 
 def test_an_exception_in_the_preparer_reaches_the_worker() -> None:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
-from typing import Any
+from typing import Any, Final
 
 from ..plain import NO_LIMIT
 from .classes import MISSING, is_scalar
@@ -12,6 +12,8 @@ from .hints import HintReader
 from .leaves import LEAF_BY_CLASS
 from .rebuild import Rebuilder, UnreadableError
 from .shapes import Check
+
+_NOT_STORED: Final = "is in neither the type of the commands nor that of the state: name it in one of them"
 
 
 class Types:
@@ -44,6 +46,14 @@ class Types:
         return Flattener(self._classes, role, max_bytes, marks_defaults=True, keeps_shared=False).flatten(
             value
         )
+
+    def check_readable(self, data: object, role: str) -> None:
+        """Raise TypeError if a node with the same code would refuse this result of flatten_call()."""
+        names = self.names if role == "command" else None
+        try:
+            Rebuilder(self._classes, names, is_strict=True, if_outside=_NOT_STORED).rebuild(data)
+        except UnreadableError as error:
+            raise TypeError(f"the nodes cannot read the {role}: {error}") from None
 
     def check_call(self, data: object, role: str, names: frozenset[str] | None = None) -> Any:
         """Return the "command" or "question" that an untrusted caller has sent, or raise UnreadableError.

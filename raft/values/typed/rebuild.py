@@ -24,7 +24,7 @@ class Rebuilder:
     """One pass over plain data, which it does not change.
 
     A strict pass refuses what a lenient pass ignores: an unknown field that is not marked, a failing
-    __post_init__, and the use of a name outside `names`.
+    __post_init__, and the use of a name outside `names`, of which its error says `if_outside`.
 
     `shared` is given for a state. Each list or dict in it becomes one object, wherever it occurs. A state may
     be large, so other threads run during its pass."""
@@ -35,11 +35,13 @@ class Rebuilder:
         names: frozenset[str] | None,
         *,
         is_strict: bool,
+        if_outside: str = NOT_AGREED,
         shared: list[Any] | None = None,
     ) -> None:
         self._classes = classes
         self._names = names
         self._is_strict = is_strict
+        self._if_outside = if_outside
         self._shared_by_id: dict[int, object] | None = None  # MISSING until the value is rebuilt
         if shared:
             self._shared_by_id = dict.fromkeys(map(id, shared), MISSING)
@@ -143,7 +145,7 @@ class Rebuilder:
 
     def _require(self, name: str) -> None:
         if self._is_strict and self._names is not None and name not in self._names:
-            raise UnreadableError(f"{name} {NOT_AGREED}")
+            raise UnreadableError(f"{name} {self._if_outside}")
 
     def _record(self, pairs: dict[object, object], record: Record, depth: int) -> object:
         if self._is_strict:

@@ -7,13 +7,17 @@ from collections import defaultdict, deque
 from collections.abc import Callable
 from dataclasses import InitVar, dataclass, field, make_dataclass
 from datetime import datetime, tzinfo
+from importlib.resources import files
 from pathlib import Path
 from typing import Annotated, Any
+from zoneinfo import ZoneInfo
 
 import msgspec
 import pytest
 
+from super_node.raft import StateMachine
 from super_node.raft.values import plain
+from super_node.raft.values.codec import COMMAND, QUESTION, Codec
 from super_node.raft.values.typed import Types, UnreadableError
 from tests.raft.adapter.test_typed import LIMIT, TYPES, Color, Mode, Seat, Take, Tree, restored, sent
 
@@ -183,3 +187,49 @@ def test_a_failing_post_init_refuses_a_call_but_not_stored_data(define: Any) -> 
     assert restored(value, types) == value
     with pytest.raises(UnreadableError, match=r"Stock\.__post_init__ raised ZeroDivisionError"):
         types.check_call(sent(types, value), "command")
+
+
+@dataclass
+class Positive:
+    number: int
+
+    def __post_init__(self) -> None:
+        if self.number <= 0:
+            raise ValueError("not positive")
+
+
+class Lenient(StateMachine[Mode | Positive | datetime | list[Any], Mode | Color, None]):
+    pass
+
+
+def changed_later() -> Positive:
+    value = Positive(1)
+    value.number = 0
+    return value
+
+
+def in_unknown_zone() -> datetime:
+    with files("tzdata.zoneinfo").joinpath("UTC").open("rb") as file:
+        return datetime(2027, 1, 1, tzinfo=ZoneInfo.from_file(file, key="Own/Zone"))
+
+
+@pytest.mark.parametrize(
+    ("command", "cause"),
+    [
+        (Mode(64), "bits that no member has"),
+        (changed_later(), "not positive"),
+        (in_unknown_zone(), "Own/Zone"),
+        ([Color.RED], "Color is in neither"),
+    ],
+)
+def test_a_command_that_the_leader_would_refuse_fails_at_the_call(command: object, cause: str) -> None:
+    with pytest.raises(TypeError, match=cause):
+        Codec(Lenient).encode_call(command, COMMAND, LIMIT)
+
+
+def test_a_question_is_refused_only_if_its_node_would_refuse_it() -> None:
+    codec = Codec(Lenient)
+    assert not codec.problem_with(codec.encode_call(Color.RED, QUESTION, LIMIT), QUESTION)
+    assert codec.decode(codec.encode_call(Mode(64), QUESTION, LIMIT, is_local=True)) == 64
+    with pytest.raises(TypeError, match="bits that no member has"):
+        codec.encode_call(Mode(64), QUESTION, LIMIT)

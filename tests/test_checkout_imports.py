@@ -59,6 +59,12 @@ def test_importing_the_library_loads_none_of_its_modules() -> None:
     assert run("import raft; print([name for name in sys.modules if 'raft.' in name])").stdout == "[]\n"
 
 
+def test_a_free_threaded_python_is_refused_by_name() -> None:
+    for package in ("raft", "super_node.raft"):
+        result = run(f"sys.version = '3.15.1 free-threading build (main)'; import {package}")
+        assert f"ImportError: {package} does not support a free-threaded Python" in result.stderr
+
+
 def test_on_another_system_only_the_library_refuses_the_import() -> None:
     result = run("sys.platform = 'darwin'; import super_node.raft.version; print('imported'); import raft")
     assert result.stdout == "imported\n"

@@ -359,6 +359,34 @@ def test_a_compiled_function_does_not_reuse_the_name_of_a_compiled_exception() -
                 assert first == caught or first not in compiled_classes, function.name
 
 
+def initial_values(cls: ast.ClassDef) -> dict[str, ast.expr]:
+    """Return what the class' __init__ assigns, by the target's text."""
+    values = {}
+    for method in cls.body:
+        if isinstance(method, ast.FunctionDef) and method.name == "__init__":
+            for node in statements(method):
+                if isinstance(node, ast.Assign):
+                    values[ast.unparse(node.targets[0])] = node.value
+                elif isinstance(node, ast.AnnAssign) and node.value:
+                    values[ast.unparse(node.target)] = node.value
+    return values
+
+
+def test_a_compiled_constructor_replaces_no_object_of_an_open_base_class() -> None:
+    """If the base class allows interpreted subclasses, mypyc never frees the replaced object."""
+    nodes = [node for path in compiled_sources() for node in statements(parse(path))]
+    classes = [node for node in nodes if isinstance(node, ast.ClassDef)]
+    bases = {cls.name: cls for cls in classes if "mypyc_attr" in str([*map(ast.unparse, cls.decorator_list)])}
+    assert "Application" in bases
+
+    for cls in classes:
+        for name in bases.keys() & map(ast.unparse, cls.bases):
+            for target, value in initial_values(bases[name]).items():
+                is_new = isinstance(value, ast.Call | ast.BoolOp | ast.IfExp | ast.List | ast.Dict)
+                is_new &= not ast.unparse(value).startswith("len(")
+                assert not (is_new and target in initial_values(cls)), f"{cls.name}: {target}"
+
+
 def test_every_module_and_public_class_says_what_it_is_for() -> None:
     for path in SOURCES:
         tree = parse(path)

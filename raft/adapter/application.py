@@ -94,13 +94,7 @@ class Adapter(Application):
         self, raft: NodeAccess, machine: object, on_leadership: Callable[[bool], object] | None
     ) -> None:
         user_machine = _checked_machine(machine, on_leadership)
-        super().__init__()
         self._codec = Codec(type(user_machine))
-        self.schema = self._codec.schema
-        self.log_cache_bytes = LOG_CACHE_BYTES
-        self.uses_sessions_on_leader = True  # the leader's own commands are resent after a failover too
-        self.pages_replies = True
-        self.serves_raft_clients = True
         self.calls = Calls(
             f"node {raft.node_id}",
             self._codec,
@@ -112,7 +106,12 @@ class Adapter(Application):
         )
         # The same object as `services`, under a name whose type has the adapter's additional methods.
         self.lifecycle = AdapterServices(raft, user_machine, self.calls)
-        self.services = self.lifecycle
+        super().__init__(services=self.lifecycle)
+        self.schema = self._codec.schema
+        self.log_cache_bytes = LOG_CACHE_BYTES
+        self.uses_sessions_on_leader = True  # the leader's own commands are resent after a failover too
+        self.pages_replies = True
+        self.serves_raft_clients = True
         self._user_machine = user_machine
         self._compares_states = raft.settings.raft.digest_interval_s > 0
         self._on_leadership = on_leadership

@@ -26,12 +26,10 @@ from .services import Services
 class Application:
     """The hooks that the worker's loop calls. No method may block."""
 
-    def __init__(self, meter: RaftMeter | None = None) -> None:
+    def __init__(self, meter: RaftMeter | None = None, services: Services | None = None) -> None:
         self.meter = meter or RaftMeter()
-        self.services = Services()  # its own files, ports and threads
-        self.mode = (
-            LIBRARY  # tells this application's clusters from those of others: see raft/settings/modes.py
-        )
+        self.services = services or Services()  # its own files, ports and threads
+        self.mode = LIBRARY  # tells this application's clusters from others: see raft/settings/modes.py
         # If True, the application adds the members itself, so config.yaml need not list them. A learner then
         # becomes a voter only when that makes the number of voters odd.
         self.is_managed = False

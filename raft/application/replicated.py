@@ -33,7 +33,7 @@ class ReplicatedMachine:
 
     A subclass must implement the methods that raise NotImplementedError."""
 
-    def __init__(self) -> None:
+    def __init__(self, sessions: SessionTable | None = None) -> None:
         self.applied_index = 0
         self.applied_term = 0
         # The *rules version* is the version of the machine's behavior that all members apply.
@@ -43,7 +43,7 @@ class ReplicatedMachine:
         # The stored replies by which a resent command is recognized and not executed again
         # (raft/application/sessions.py). They are a part of the replicated state, so dump() must include
         # them.
-        self.sessions = SessionTable()
+        self.sessions = SessionTable() if sessions is None else sessions
         self.digest_due = False  # the last entry asked for a digest: see apply_commands
         # False while become() is being verified. No entry is applied meanwhile, and no read is served.
         self.is_verified = True

@@ -58,9 +58,8 @@ class AdaptedMachine(ReplicatedMachine):
     def __init__(
         self, user_machine: StateMachine, codec: Codec | None = None, *, checks_restore: bool = True
     ) -> None:
-        super().__init__()
+        super().__init__(SessionTable(SESSION_LIMITS))
         self.schema = FIRST_SCHEMA  # the schema in force, which is a part of the replicated state
-        self.sessions = SessionTable(SESSION_LIMITS)
         self.entry_commands = 0  # how many commands the last entry has applied
         self.entry_result_bytes = 0  # the total size of those commands' results
         self._user_machine = user_machine

@@ -21,6 +21,8 @@ The threads
     raft-dial-N         Dialer                the connection to node N, until its handshake is done
     segment-preparer    SegmentPreparer       the log's next file, until it is used
     snapshot-loader     SnapshotReceiver      the machine that it loads, until the worker takes it
+    encode, decode, …   Task                  a large value, during the worker's steps (raft/worker/steps.py)
+    state-job           ThreadJob             an encoded state, while it is written or hashed
     free-state          free_in_background    a user's replaced state, while its memory is released
     unlink              Disk                  a deleted file, while its space is released
     release             LifeCycle             the files and sockets, if a blocked thread has outlived stop()

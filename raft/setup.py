@@ -35,19 +35,19 @@ COMPILED = (
     "client_service/client_port.py", "client_service/clients.py",
     "core/core.py", "core/effects.py", "core/election.py", "core/log.py", "core/reads.py",
     "core/replication.py", "core/state.py",
-    "machine/machine.py", "machine/watches.py",
+    "machine/machine.py", "machine/results.py", "machine/watches.py",
     "peers/frames.py", "peers/links.py", "peers/network.py",
     "storage/log_store.py", "storage/record.py", "storage/segments.py",
     "system/_speedups.c", "system/alarm.py",
-    "values/codec.py", "values/gradual.py", "values/plain.py", "values/plain_state.py", "values/replies.py",
-    "values/state_hash.py",
+    "values/codec.py", "values/gradual.py", "values/pace.py", "values/plain.py", "values/plain_state.py",
+    "values/replies.py", "values/state_hash.py", "values/writer.py",
     "values/typed/classes.py", "values/typed/flatten.py", "values/typed/machine_types.py",
     "values/typed/rebuild.py", "values/typed/shapes.py",
     "worker/access.py", "worker/applier.py", "worker/clock.py", "worker/digests.py", "worker/disk_trouble.py",
     "worker/disk_writer.py", "worker/forwarded.py", "worker/forwarding.py", "worker/housekeeping.py",
     "worker/inbox.py", "worker/loop.py", "worker/node_methods.py", "worker/parts.py", "worker/pings.py",
     "worker/reads.py", "worker/requests.py", "worker/router.py", "worker/snapshots.py",
-    "worker/status_board.py", "worker/versions.py", "worker/writes.py",
+    "worker/status_board.py", "worker/steps.py", "worker/versions.py", "worker/writes.py",
 )  # fmt: skip
 
 

@@ -99,6 +99,7 @@ class NodeStatus(msgspec.Struct, frozen=True, kw_only=True):
     snapshot_index: int = 0  # the last entry that the newest snapshot covers
     snapshotting: bool = False  # a snapshot is being written
     refusal: str = ""  # why the other nodes permanently reject this node, and the fix; normally empty
+    advice: str = ""  # what slows this node down, and the fix; normally empty
     last_digest_index: int = 0  # the last index at which a majority had the same hash of the state
     disputed: bool = False  # a voter's state differs, and no majority agrees with this node's yet
     obstacle: str = ""  # the value of an Obstacle; normally empty

@@ -30,7 +30,6 @@ from ..calls.requests import (
     PROTOCOL,
     QUERY,
     REMOVE,
-    STEP_MS,
     TARGETS,
     TYPED_PROTOCOL,
     WATCH,
@@ -51,6 +50,7 @@ from ..version import PACKAGE
 from ..worker.access import NodeAccess
 from ..worker.applier import COMMANDS_PER_ITERATION
 from ..worker.startup import servers_of
+from ..worker.steps import STEP_MS
 from ..worker.writes import MAX_ENTRY_COMMANDS
 from .services import AdapterServices
 
@@ -161,7 +161,13 @@ class Adapter(Application):
         )
 
     def new_machine(self) -> AdaptedMachine:
-        return AdaptedMachine(self._user_machine, self._codec, checks_restore=self._compares_states)
+        return AdaptedMachine(
+            self._user_machine,
+            self._codec,
+            self._raft.clock,
+            checks_restore=self._compares_states,
+            may_fork=self.owns_process,
+        )
 
     def load_machine(
         self,
@@ -196,13 +202,14 @@ class Adapter(Application):
         if not request.has_room():
             request.fail(BUSY)
         elif command[0] == QUERY:
-            request.end([self._machine.query(command[1])])
+            self._machine.query(command[1], request.max_reply_bytes, request.end_with)
         elif command[0] == WATCH:
             self._watches.begin(request)
         else:  # CONFIRM
             request.reply([OK])
         # If this pass of the loop has run for more than STEP_MS, the remaining queries wait for the next.
-        request.ends_iteration = self._raft.clock.monotonic_ms() - self._raft.now > STEP_MS
+        is_late = self._raft.clock.monotonic_ms() - self._raft.now > STEP_MS
+        request.ends_iteration = is_late or self._machine.is_busy
 
     def execute(self, request: Request, now: float) -> None:
         raft = self._raft
@@ -246,6 +253,8 @@ class Adapter(Application):
 
     def flush(self, now: float) -> float:
         due_ms = self._watches.advance(now)
+        if self.calls.advance():
+            due_ms = now
         if self.clients.clients:
             self.clients.publish_view()
             if self.lifecycle.client_port is not None:

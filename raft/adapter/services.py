@@ -67,6 +67,7 @@ class AdapterServices(Services):
     def open(self, port: PeerPort, opened: ExitStack) -> None:
         self._port = port
         # These callbacks fail the calls even if the port cannot be opened and the worker never runs.
+        opened.callback(self._calls.cancel_decoding)
         opened.callback(self.abandon_calls)
         opened.callback(self._calls.close, "has stopped")
         self.client_port = ClientPort(self.client_service, port.poller, self._clock)

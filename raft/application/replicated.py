@@ -45,8 +45,11 @@ class ReplicatedMachine:
         # them.
         self.sessions = SessionTable() if sessions is None else sessions
         self.digest_due = False  # the last entry asked for a digest: see apply_commands
-        # False while become() is being verified. No entry is applied meanwhile, and no read is served.
-        self.is_verified = True
+        # True while the machine has unfinished work: see continue_work(). No entry is applied meanwhile, no
+        # read is served, and no snapshot or digest is begun or installed.
+        self.is_busy = False
+        self.is_copy = False  # for a result of freeze(): later entries do not change what it dumps or hashes
+        self.advice = ""  # for NodeStatus
         self.snapshot_nice = NICE  # the scheduling priority of the child that calls dump()
 
     @property
@@ -62,13 +65,10 @@ class ReplicatedMachine:
     def apply_commands(
         self, index: int, term: int, at_ms: int, commands: list[list[bytes]], want_replies: bool = True
     ) -> list[Reply]:
-        """Apply the next entry, and return a reply for each command, or [] if `want_replies` is false."""
-        if index != self.applied_index + 1:
-            raise OutOfOrderError(f"entry {index} after entry {self.applied_index}")
-        self.begin_entry(index, at_ms, commands)
-        self.applied_index = index
-        self.applied_term = term
+        """Apply the next entry, and return a reply for each command, or [] if `want_replies` is false.
 
+        If the machine is busy afterwards, the entry and the returned list are complete once that ends."""
+        self.move_to(index, term, at_ms, commands)
         replies: list[Reply] = []
         for command in commands:
             if len(command) == 4 and command[0] == ONCE:
@@ -79,6 +79,14 @@ class ReplicatedMachine:
             else:
                 replies.append(self.apply_command(command, want_replies))
         return replies if want_replies else []
+
+    def move_to(self, index: int, term: int, at_ms: int, commands: list[list[bytes]]) -> None:
+        """Make this entry the current one. Raise OutOfOrderError unless it is the next one."""
+        if index != self.applied_index + 1:
+            raise OutOfOrderError(f"entry {index} after entry {self.applied_index}")
+        self.begin_entry(index, at_ms, commands)
+        self.applied_index = index
+        self.applied_term = term
 
     def _apply_once(self, command: list[bytes]) -> Reply:
         """Return the list of the wrapped commands' replies, or an error if nothing was executed."""
@@ -100,9 +108,9 @@ class ReplicatedMachine:
         return [self.apply_command(command, True) for command in commands]
 
     def freeze(self) -> ReplicatedMachine:
-        """Return the object whose dump() or digest() is called next, usually in a forked child.
+        """Return the object whose dump() or digest() is called next, usually by a job (raft/worker/jobs.py).
 
-        It is valid only until the next entry is applied, so the caller forks at once (raft/worker/child.py).
+        Unless it `is_copy`, it is valid only until the next entry is applied, so the caller forks at once.
         This method, dump() and digest() raise NoSnapshotError if the state is not available."""
         return self
 
@@ -120,11 +128,16 @@ class ReplicatedMachine:
         self.sessions = other.sessions
         self.digest_due = False
 
-    def poll_verification(self) -> None:
-        """Set `is_verified` if the verification has succeeded. Raise StorageError if it has failed."""
+    def continue_work(self) -> None:
+        """Do one step of the unfinished work (raft/worker/steps.py), and clear `is_busy` at its end."""
 
-    def cancel_verification(self) -> None:
-        """End a running verification, because the node stops."""
+    def finish_work(self) -> None:
+        """Do all of the unfinished work. Only while the loop does not run."""
+        while self.is_busy:
+            self.continue_work()
+
+    def cancel_work(self) -> None:
+        """Drop the unfinished work, because the node stops. The machine stays busy."""
 
     def digest(self) -> str:
         """Return the state's SHA-256 in hex. Raise InvariantError if the state is inconsistent."""
@@ -141,7 +154,7 @@ class ReplicatedMachine:
         return True
 
     def is_small(self) -> bool:
-        """Return whether digest() is so quick that the worker may call it without a fork."""
+        """Return whether digest() is so quick that the worker may call it without a job."""
         return False
 
     def summary(self) -> str:

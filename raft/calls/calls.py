@@ -7,6 +7,7 @@ the Raft loop. A client passes them to its own thread, which sends them to the l
 from __future__ import annotations
 
 from collections.abc import Callable
+from functools import partial
 from os import getpid
 from threading import get_ident
 from typing import Any, Final
@@ -18,11 +19,14 @@ from ..application.request import NEVER
 from ..settings import LimitSettings
 from ..settings.keys import RaftMember
 from ..state_machine import CommandError, IndeterminateError, NotAppliedError, ResultLostError
+from ..system.tasks import Task
 from ..values import plain
 from ..values.codec import COMMAND, QUESTION, Codec
+from ..values.pace import STEP_VALUES, TooLongError
 from ..values.replies import FAILED, decode_failure
 from ..values.typed import UnreadableError
 from ..worker.clock import Clock
+from ..worker.steps import Steps, Work
 from .future import CallFuture, Wakeups
 from .requests import (
     ADD,
@@ -39,6 +43,8 @@ from .requests import (
 HOW_TO_UPGRADE: Final = (
     "A new command or field can be used once all members run the new code: `super-raft status` shows them"
 )
+LAST_LOOK_MS: Final = 2000.0  # before a watch's timeout; that leaves time for an election
+SHORT_REPLY_BYTES: Final = 256  # the worker decodes a whole entry's replies of this size within a step
 
 # The threads that are inside a method of a user's machine. One set serves all nodes of the process, because a
 # command that a method proposes to another cluster would be multiplied too.
@@ -63,12 +69,18 @@ class Call(MachineRequest):
 
 
 class Watch(Call):
-    """One step of a watch. The first step has no fingerprint, so it gets the current value at once."""
+    """One request of a watch. Without a fingerprint, it is a *look*, which gets the current value at once.
+
+    With one, it waits for another value. A node that is cut off or overloaded would not notice that value, so
+    a watch takes a last look shortly before its timeout, instead of ending with an outdated `seen`."""
 
     def __init__(self, question: bytes, fingerprint: bytes, seen: object, calls: Calls) -> None:
         super().__init__([WATCH, question, fingerprint], False, calls)
         self.seen = seen
-        self.is_confirmed = bool(fingerprint)  # `seen` is the result of an earlier step
+        self.is_waiting = bool(fingerprint)
+        self.began_ms = 0.0  # only for the first look
+        self.ends_ms = 0.0  # the timeout of the whole watch; a look has it as `own_deadline` instead
+        self.is_last_look = False
 
 
 class Calls:
@@ -99,6 +111,10 @@ class Calls:
         self._wakeups = Wakeups(wake)
         self._is_local = is_local  # questions stay in this process
         self._pending: dict[Call, CallFuture[Any]] = {}
+        self._is_local = is_local  # this is a node: questions stay in its process, and its worker ends calls
+        # The replies that a node has yet to decode, by command. A write's result waits for no watch.
+        self._decoding = {name: Steps(clock) for name in (APPLY, QUERY, WATCH)}
+        self._pending: dict[Call, CallFuture] = {}
         self._pid = 0  # the id of the process that executes the calls; 0 until open()
         self._closed_because = ""
 
@@ -136,6 +152,10 @@ class Calls:
 
     def watch(self, question: object, seen: object, timeout_s: float) -> CallFuture[Any]:
         return self._submit(Watch(self._encode(question, QUESTION), b"", seen, self), timeout_s)
+    def watch(self, question: object, seen: object, timeout_s: float) -> Future[Any]:
+        watch = Watch(self._encode(question, QUESTION), b"", seen, self)
+        watch.began_ms = self._clock.monotonic_ms()
+        return self._submit(watch, timeout_s)
 
     def add_member(self, node_id: int, host: str, raft_port: int, timeout_s: float) -> CallFuture[Any]:
         if host.count(":") == 1:  # host:port; an IPv6 address has at least two colons
@@ -192,14 +212,48 @@ class Calls:
     # --- ending ---------------------------------------------------------------------------------------
 
     def finish(self, call: Call, reply: bytes) -> None:
-        """End the call with its reply."""
-        if reply.startswith(FAILED):
-            self._fail(call, self._error_in(reply, call))
-            return
+        """End the call with its reply. A node leaves a long reply to advance(), and keeps the order."""
+        steps = self._decoding.get(call.commands[0][0]) if self._is_local and call.failure is None else None
+        if steps is not None and (len(reply) > SHORT_REPLY_BYTES or (call.writes and steps.has_work())):
+            steps.add(self._finish_in_steps(call, reply, steps))
+        else:
+            self._end(call, reply, self._decode(call, reply, False))
+
+    def advance(self) -> bool:
+        """Decode a node's long replies for a step. Return whether some are left. Only on the worker."""
+        has_work = False
+        for steps in self._decoding.values():
+            has_work |= steps.advance()
+        return has_work
+
+    def cancel_decoding(self) -> None:
+        """Drop the replies that advance() has not decoded, because the worker has ended."""
+        for steps in self._decoding.values():
+            steps.cancel()
+
+    def _finish_in_steps(self, call: Call, reply: bytes, steps: Steps) -> Work:
         try:
-            result = self._codec.decode(reply)
+            self._end(call, reply, self._decode(call, reply, True))
+            return
+        except TooLongError:
+            task = Task("decode", partial(self._decode, call, reply, False))
+        yield from steps.complete(task)
+        self._end(call, reply, task.result())
+
+    def _decode(self, call: Call, reply: bytes, is_quick: bool) -> object:
+        """Return the result or the exception in a reply. No result is an exception."""
+        if reply.startswith(FAILED):
+            if is_quick and len(reply) > STEP_VALUES:
+                raise TooLongError
+            return self._error_in(reply, call)
+        try:
+            return self._codec.decode(reply, is_quick=is_quick)
         except UnreadableError as error:
-            self._fail(call, _unreadable_result_error(call, error))
+            return _unreadable_result_error(call, error)
+
+    def _end(self, call: Call, reply: bytes, result: object) -> None:
+        if isinstance(result, Exception):
+            self._fail(call, result)
             return
 
         future = self._pending.pop(call, None)
@@ -218,12 +272,30 @@ class Calls:
             future.set_exception(error)
             return
 
-        if is_unchanged and self._clock.monotonic_ms() < watch.own_deadline:
-            next_step = Watch(watch.commands[0][1], fingerprint_of(reply), result, self)
-            next_step.own_deadline = watch.own_deadline
-            self._begin(next_step, future)
-        else:
+        now = self._clock.monotonic_ms()
+        ends_ms = watch.ends_ms or watch.own_deadline
+        if not is_unchanged or now >= ends_ms:
             future.set_result(result)
+            return
+
+        # The last look is likely to take as long as this one, as with a large result or many watches.
+        took_ms = now - watch.began_ms if watch.began_ms else 0.0
+        last_look_ms = ends_ms - LAST_LOOK_MS - min(2 * took_ms, (ends_ms - now) / 4)
+        waiting = Watch(watch.commands[0][1], fingerprint_of(reply), result, self)
+        waiting.ends_ms = ends_ms
+        waiting.own_deadline = ends_ms if watch.is_last_look or now >= last_look_ms else last_look_ms
+        self._begin(waiting, future)
+
+    def _end_waiting(self, waiting: Watch, future: CallFuture) -> None:
+        """Take the last look at the deadline of a waiting watch, or after that look, end the watch."""
+        if waiting.own_deadline == waiting.ends_ms:
+            future.set_result(waiting.seen)
+            return
+
+        look = Watch(waiting.commands[0][1], b"", waiting.seen, self)
+        look.own_deadline = waiting.ends_ms
+        look.is_last_look = True
+        self._begin(look, future)
 
     def abandon(self, until_ms: float, reason: str) -> None:
         """Fail the calls whose deadline is before `until_ms`, because their thread is blocked or has ended.
@@ -250,8 +322,8 @@ class Calls:
         if future is None:
             return
         is_late = isinstance(error, NotAppliedError) and self._clock.monotonic_ms() >= call.own_deadline
-        if is_late and isinstance(call, Watch) and call.is_confirmed:
-            future.set_result(call.seen)
+        if is_late and isinstance(call, Watch) and call.is_waiting:
+            self._end_waiting(call, future)
         else:
             future.set_exception(error)
 

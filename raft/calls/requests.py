@@ -7,12 +7,12 @@ from typing import Final
 
 from ..application.replies import Reply
 from ..application.request import Request, Target
+from ..values.plain import NO_LIMIT
 from ..values.replies import encode_reply
 from ..worker.writes import MAX_ENTRY_COMMANDS
 
 PROTOCOL: Final = 1  # the version of the replies' encoding: see raft/values/replies.py
 TYPED_PROTOCOL: Final = 2  # the same, for the commands of a machine with types: "$" is then no plain key
-STEP_MS: Final = 20.0  # how long the user's machine should run at a time, because heartbeats wait meanwhile
 
 APPLY: Final = b"APPLY"  # the encoded command of propose()
 
@@ -41,6 +41,7 @@ class MachineRequest(Request):
     def __init__(self, commands: list[list[bytes]], writes: bool, command_weight: CommandWeight) -> None:
         super().__init__(commands, writes, PROTOCOL)
         self.command_weight = command_weight
+        self.max_reply_bytes = NO_LIMIT  # for a query or a watch
         self.ends_iteration = False  # set after a query if the remaining queries must wait an iteration
 
     def encode(self, replies: list[Reply]) -> list[bytes]:
@@ -55,6 +56,10 @@ class MachineRequest(Request):
     def has_room(self) -> bool:
         """Return whether the caller can take a reply of any size now."""
         return True
+
+    def end_with(self, reply: bytes) -> None:
+        """End a request that has one command."""
+        self.end([reply])
 
     def deliver(self, reply: bytes) -> None:
         """Pass the reply to the caller of a request with one command, even if the request is `done`."""

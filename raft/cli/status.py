@@ -180,6 +180,8 @@ def _node_problems(survey: Survey, answer: Answer, options: argparse.Namespace) 
         yield Problem("founding", node_id, f"Node {node_id} {describe_wait(status.missing_founders)}.")
     elif survey.serving() and not answer.is_serving:
         yield Problem("not_serving", node_id, f"Node {node_id} serves no calls: {answer.error}")
+    elif status.advice:
+        yield Problem("large_state", node_id, f"Node {node_id}: {status.advice}.")
 
 
 def _upgrade_problems(survey: Survey) -> Iterator[Problem]:

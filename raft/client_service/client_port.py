@@ -14,7 +14,6 @@ from typing import Final
 from ..application.request import Request
 from ..calls.channel import READ_BYTES, Channel, frame_of
 from ..calls.client_messages import Refusal, ServerMessage, decode_client_message
-from ..calls.requests import STEP_MS
 from ..core.invariants import ProtocolViolation
 from ..peers.frames import DECODE_ERRORS, FrameError, MessageError
 from ..system import ports
@@ -22,6 +21,7 @@ from ..system.compiling import mypyc_attr
 from ..system.quiet_log import QuietLog
 from ..system.sockets import Buffer, Poller, Stream
 from ..worker.clock import Clock
+from ..worker.steps import STEP_MS
 from .clients import Client, ClientService, Link
 
 log = logging.getLogger(__name__)

@@ -57,7 +57,7 @@ from ..storage.snapshots import PIECE_BYTES, RawReader
 from ..system.compiling import mypyc_attr
 from ..values import plain
 from ..values.codec import COMMAND, QUESTION, Codec
-from ..values.replies import MAX_TEXT, encode_exception, escaped
+from ..values.replies import MAX_TEXT, escaped
 from ..worker.access import NodeAccess
 from ..worker.forwarded import MAX_REPLY_BYTES, OnceRequest, request_in
 from .leases import QUARANTINE_MS, Leases
@@ -76,11 +76,6 @@ _ARGUMENTS: Final = {
     PIECE: 1,
     **dict.fromkeys(TARGETS, 1),
 }
-_TOO_LARGE: Final = encode_exception(
-    ValueError(
-        f"the result exceeds {MAX_REPLY_BYTES >> 20} MiB, the limit for a RaftClient: query it in parts"
-    )
-)
 
 
 @mypyc_attr(allow_interpreted_subclasses=True)  # mypyc compiles this module, but not the simulation
@@ -118,6 +113,7 @@ class _Asked(MachineRequest):
         self._service = service
         self._client = client
         self._request_id = message.request_id
+        self.max_reply_bytes = MAX_REPLY_BYTES
 
     def has_room(self) -> bool:
         return not self._client.link.is_congested()
@@ -128,8 +124,6 @@ class _Asked(MachineRequest):
             self.deliver(encoded_replies[0])
 
     def deliver(self, reply: bytes) -> None:
-        if len(reply) > MAX_REPLY_BYTES:
-            reply = _TOO_LARGE
         error = self.failure
         if len(reply) > SMALL_REPLY_BYTES and not self.writes and not self.has_room():
             error = BUSY  # many watches may end at once

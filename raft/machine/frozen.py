@@ -1,4 +1,4 @@
-"""A user's state at one log index: how a child process writes and hashes it, and how a node loads it.
+"""A user's state at one log index: how a job writes and hashes it, and how a node loads it.
 
 A *digest* is a hash of the replicated state, which the members compare.
 
@@ -14,9 +14,8 @@ version 2. Once the cluster has had an upgrade (upgrades.py), every snapshot has
 
 from __future__ import annotations
 
-import gc
-import sys
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
+from functools import cache
 from hashlib import sha256
 from typing import Any
 
@@ -27,16 +26,17 @@ from ..application.sessions import SavedSessions
 from ..peers.messages import FIRST_SCHEMA, Schema
 from ..storage.errors import NoSnapshotError, SnapshotFormatError
 from ..storage.snapshot_format import MAX_CHUNK
-from ..values import plain_state
+from ..values import gradual, plain, plain_state
 from ..values.codec import Codec
+from ..values.pace import TooLongError
 from ..values.state_hash import hash_state
 
 TREE_VERSION = 1
 TABLE_VERSION = 2
 VERSION = 3
-SMALL_BYTES = 128 << 10  # in memory; hashing a state up to this size is about as quick as a fork
+SMALL_BYTES = 32 << 10  # the worker itself hashes a state whose encoding has up to this size
 _LENGTH_BYTES = 4
-# The user's program may keep all cores busy. A child with this priority gets a tenth of a core.
+# Other programs may keep all cores busy. A child with this priority gets a tenth of a core.
 GUEST_NICE = 10
 
 
@@ -59,39 +59,37 @@ class _Versioned(msgspec.Struct):
 
 
 class FrozenMachine(ReplicatedMachine):
-    """A machine together with the result of the user's snapshot(), which is not a copy.
+    """A machine at one log index. get_state() returns the user's encoded state, and may take long.
 
-    The methods call none of the user's methods, so a forked child may use them. They raise NoSnapshotError if
-    the state cannot be encoded."""
+    The methods call none of the user's methods, so a job may use them. They raise NoSnapshotError if the
+    state cannot be encoded."""
 
-    def __init__(self, machine: ReplicatedMachine, state: object, schema: Schema, codec: Codec) -> None:
+    def __init__(
+        self,
+        header: MachineHeader,
+        get_state: Callable[[], bytes],
+        *,
+        is_copy: bool,
+        is_small: bool = False,
+    ) -> None:
         super().__init__()
-        self.applied_index = machine.applied_index
-        self.applied_term = machine.applied_term
+        self.applied_index = header.applied_index
+        self.applied_term = header.applied_term
         self.snapshot_nice = GUEST_NICE
-        self._machine = machine
-        self._state = state
-        self._schema = schema
-        self._codec = codec
-        self._data: object = None  # the state as plain data, once _encode() has succeeded
+        self.is_copy = is_copy
+        self._has_upgraded = header.schema != FIRST_SCHEMA
+        self._header = msgspec.to_builtins(header, builtin_types=(bytes,))  # a copy, also of the sessions
+        self._get_state = cache(get_state)
+        self._is_small = is_small
 
     def dump(self) -> Iterator[bytes]:
-        state = self._encode()
+        state = self._get_state()
         version = VERSION
-        if self._schema == FIRST_SCHEMA:
+        if not self._has_upgraded:
             version = TABLE_VERSION if state.startswith(plain_state.TABLE) else TREE_VERSION
-        header = MachineHeader(
-            version,
-            self.applied_index,
-            self.applied_term,
-            self._machine.at_ms,
-            self._machine.sessions.save(),
-            self._schema,
-            self._codec.schema,
-        )
 
-        encoded_header = msgspec.msgpack.encode(header)
-        for part in (len(encoded_header).to_bytes(_LENGTH_BYTES, "little"), encoded_header, state):
+        header = plain.encode_large(self._header | {"version": version}, False)
+        for part in (len(header).to_bytes(_LENGTH_BYTES, "little"), header, state):
             for start in range(0, len(part), MAX_CHUNK):
                 yield part[start : start + MAX_CHUNK]
 
@@ -100,49 +98,31 @@ class FrozenMachine(ReplicatedMachine):
 
         The sessions are left out. They store the commands' results, which may harmlessly differ between
         nodes, for example in the text of an exception."""
-        if self._data is None:
-            self._encode()  # only a state that can be encoded can be hashed
-        return _hash(self._data).hex()
+        return digest_of(self._get_state())
 
     def bytes_hash(self) -> str:
-        return sha256(self._encode()).hexdigest()
-
-    def has_state(self, encoded: bytes) -> bool:
-        """Return whether the state has the same digest as this encoded one."""
-        return self._encode() == encoded or _hash(self._data) == _hash(plain_state.decode(encoded)[-1])
+        return sha256(self._get_state()).hexdigest()
 
     def is_small(self) -> bool:
-        return is_small(self._state)
-
-    def _encode(self) -> bytes:
-        try:
-            data = self._codec.flatten_state(self._state)
-            encoded = plain_state.encode(data, "snapshot()")
-        except Exception as error:
-            raise NoSnapshotError(f"{type(error).__name__}: {error}") from error
-        self._data = data
-        return encoded
+        return self._is_small
 
 
-def _hash(data: object) -> bytes:
-    return hash_state(data, plain_state.find_shared(data) or ())
+def encode_state(codec: Codec, state: object, *, is_quick: bool = False) -> bytes:
+    """Encode a result of snapshot(), or raise NoSnapshotError. With `is_quick`, see raft/values/pace.py."""
+    try:
+        return codec.encode_state(state, is_quick=is_quick)
+    except TooLongError:
+        raise
+    except Exception as error:
+        raise NoSnapshotError(f"{type(error).__name__}: {error}") from error
 
 
-def is_small(state: object) -> bool:
-    """Return whether the state takes at most SMALL_BYTES of memory. That is quick for any state."""
-    room = SMALL_BYTES
-    unvisited = [state]
-    while unvisited:
-        value = unvisited.pop()
-        kind = type(value)
-        if issubclass(kind, type):  # a record's class
-            continue
-        # Another class' __sizeof__ may be slow, or raise.
-        room -= sys.getsizeof(value) if kind.__module__ in ("builtins", "collections") else kind.__basicsize__
-        if room < 0:
-            return False
-        unvisited += gc.get_referents(value)
-    return True
+def digest_of(encoded_state: bytes) -> str:
+    """Return the hash that is the same for equal states, whatever the order of their dicts."""
+    parts = plain_state.decode(encoded_state)
+    digest = hash_state(parts[-1], map(id, parts[:-1]))
+    gradual.free(parts)
+    return digest.hex()
 
 
 def load(chunks: Iterable[bytes]) -> tuple[MachineHeader, list[Any], bytes]:

@@ -7,8 +7,8 @@ snapshot is damaged, the node falls back to the previous snapshot, or to no snap
 index 1. The fallback is allowed only if the log still has all entries in between. Otherwise the node would
 lose entries that it has acknowledged.
 
-The worker, the one thread that runs the Raft loop, owns the store. A forked child writes one snapshot
-through its own copy of the store. The worker then registers that snapshot with adopt().
+The worker, the one thread that runs the Raft loop, owns the store. A child or a thread writes one snapshot
+through a store of its own. The worker then registers that snapshot with adopt().
 """
 
 from __future__ import annotations
@@ -94,6 +94,10 @@ class SnapshotStore:
                     error.file, error.offset, f"{error.reason}; the log ends at {last_index}, before it"
                 )
 
+    def for_job(self) -> SnapshotStore:
+        """Return a store of the same directory, with which a child or a thread writes one snapshot."""
+        return SnapshotStore(self._disk, self._directory, self.cluster)
+
     def writer(self, index: int, term: int, configuration: bytes) -> SnapshotWriter:
         """Begin a snapshot that covers all entries up to `index`.
 
@@ -146,7 +150,7 @@ class SnapshotStore:
         return self._latest
 
     def adopt(self, index: int) -> SnapshotInfo:
-        """Register the snapshot at `index`, which a child has finished. Return the newest one.
+        """Register the snapshot at `index`, which a job has finished. Return the newest one.
 
         Normally only the header and the footer are verified, because the file was written a moment ago. If
         a file with this name was damaged earlier, every byte is verified.
@@ -159,7 +163,7 @@ class SnapshotStore:
         path = self._directory / snapshot_name(index)
         info = self._inspect(path, every_byte=index in self._damaged)
         with _as_storage_error(path, "fsync its directory"):
-            # The writer has already done this, but the worker does not rely on another process's fsync.
+            # The writer has already done this, but the worker does not rely on a job's fsync.
             self._disk.fsync_dir(self._directory)
 
         self._damaged.pop(index, None)

@@ -14,14 +14,6 @@ WORKER = "raft-worker"  # the name of the thread that runs a node's loop
 DISK_WATCH = "disk-watch"  # the name of the thread that acts for the worker while the disk blocks it
 FREE_STATE = "free-state"  # the name of the thread that frees a user's state after a leader's snapshot
 CLIENT = "raft-client"  # the name of the thread that completes the futures of a RaftClient
-_PAUSE_S = 0.0001  # long enough for a waiting thread to wake up and take the interpreter's lock
-
-
-def let_others_run() -> None:
-    """Release the interpreter's lock for a moment, and let a garbage collection run if one is due.
-
-    Compiled code does neither by itself, so this module must stay interpreted."""
-    time.sleep(_PAUSE_S)
 
 
 class NodeThreads:

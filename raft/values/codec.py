@@ -1,7 +1,8 @@
 """Encodes the commands, questions, results, errors and states of one StateMachine class.
 
 A machine with types has its values converted to plain data first (typed/). plain.py turns plain data into
-bytes. The content of a declared error is the list of its `args` and the dict of its attributes.
+bytes. With `is_quick`, a method raises TooLongError for a large value (pace.py). The content of a declared
+error is the list of its `args` and the dict of its attributes.
 """
 
 from __future__ import annotations
@@ -18,7 +19,8 @@ from ..peers.messages import FIRST_SCHEMA, Schema
 from ..state_machine import StateMachine
 from ..storage.errors import OutdatedMachineError
 from ..worker.forwarded import MAX_REPLY_BYTES
-from . import plain
+from . import gradual, plain, plain_state
+from .pace import TooLongError
 from .replies import NONE
 from .typed import Types
 from .typed.classes import TAG, is_scalar
@@ -27,6 +29,7 @@ COMMAND: Final = "command"
 QUESTION: Final = "question"
 TYPES: Final = "(types)"  # among the names in the schema of every machine with types
 _LISTED_NAMES: Final = 5  # in an error message
+_ONE_STEP_BYTES: Final = 1 << 20  # msgspec decodes this much well within a step
 
 
 class Codec:
@@ -82,33 +85,55 @@ class Codec:
             return str(error)
         return ""
 
-    def encode_result(self, result: object, max_bytes: int, *, is_local: bool = False) -> bytes:
+    def encode_result(
+        self, result: object, max_bytes: int, *, is_local: bool = False, is_quick: bool = False
+    ) -> bytes:
         """Encode a result. Raise TypeError or ValueError if that is impossible."""
         if result is None:
             return NONE
-        if self._types is not None and not is_scalar(result):
-            result = self._types.flatten(result, "result", max_bytes=max_bytes)
-        return plain.encode(result, "result", max_bytes, is_result=True, is_local=is_local)
+        if self._types is None or is_scalar(result):
+            return plain.encode(
+                result, "result", max_bytes, is_result=True, is_local=is_local, is_quick=is_quick
+            )
 
-    def decode(self, data: bytes) -> Any:
+        data = [self._types.flatten(result, "result", max_bytes=max_bytes, is_quick=is_quick)]
+        encoded = plain.encode(data[0], "result", max_bytes, is_local=is_local, is_quick=is_quick)
+        if len(encoded) > _ONE_STEP_BYTES:
+            gradual.free(data)
+        return encoded
+
+    def decode(self, data: bytes, *, is_quick: bool = False) -> Any:
         """Decode a command, a question or a result. Raise UnreadableError if this code lacks its type."""
         if data == NONE:
             return None
+        if len(data) > _ONE_STEP_BYTES:
+            if is_quick:
+                raise TooLongError
+            return self._decode_large(data)
+
         value = plain.decode(data)
-        return value if self._types is None or is_scalar(value) else self._types.rebuild(value)
+        if self._types is None or is_scalar(value):
+            return value
+        return self._types.rebuild(value, is_quick=is_quick)
+
+    def _decode_large(self, data: bytes) -> Any:
+        parts = plain_state.decode(data)
+        value = self.rebuild_state(parts)
+        gradual.free(parts)
+        return value
 
     # --- declared errors ------------------------------------------------------------------------------
 
-    def encode_error(self, error: BaseException) -> bytes:
+    def encode_error(self, error: BaseException, *, is_quick: bool = False) -> bytes:
         """Return the content of a declared error. Attributes that cannot be encoded are left out.
 
         Raise TypeError or ValueError if its `args` cannot be encoded."""
         attributes = {}
         for name, value in vars(error).items():
             with suppress(TypeError, ValueError):
-                self.encode_result(value, MAX_REPLY_BYTES)
+                self.encode_result(value, MAX_REPLY_BYTES, is_quick=is_quick)
                 attributes[name] = value
-        return self.encode_result([list(error.args), attributes], MAX_REPLY_BYTES)
+        return self.encode_result([list(error.args), attributes], MAX_REPLY_BYTES, is_quick=is_quick)
 
     def decode_error(self, class_name: str, content: bytes) -> Exception | None:
         """Return the declared error, or None if this code lacks its class or cannot create it."""
@@ -133,9 +158,16 @@ class Codec:
 
     # --- states and schemas ---------------------------------------------------------------------------
 
-    def flatten_state(self, state: object) -> object:
-        """Return the state as plain data. Raise TypeError if that is impossible."""
-        return state if self._types is None else self._types.flatten(state, "snapshot()", keeps_shared=True)
+    def encode_state(self, state: object, *, is_quick: bool = False) -> bytes:
+        """Encode a result of snapshot(). Raise TypeError if that is impossible."""
+        if self._types is None:
+            return plain_state.encode(state, "snapshot()", is_quick=is_quick)
+
+        data = [self._types.flatten(state, "snapshot()", keeps_shared=True, is_quick=is_quick)]
+        encoded = plain_state.encode(data[0], "snapshot()", is_quick=is_quick)
+        if len(encoded) > _ONE_STEP_BYTES:
+            gradual.free(data)
+        return encoded
 
     def rebuild_state(self, parts: list[Any], only: Schema | None = None) -> Any:
         """Return the state that plain_state.decode() has read. Fields outside `only` get their defaults."""

@@ -1,12 +1,7 @@
-"""Decodes and frees a large state in short steps, between which the process' other threads run.
-
-One call into C holds the interpreter's lock from its start to its end, and so does compiled code. For a large
-state, that would stop the heartbeats and the user's program for longer than an election timeout.
-"""
+"""Decodes and frees a large value in short pieces, between which other threads run: see pace.py."""
 
 from __future__ import annotations
 
-import gc
 import sys
 import threading
 from collections import OrderedDict, defaultdict, deque
@@ -16,12 +11,15 @@ from typing import Any, Final
 
 import msgspec
 
-from ..system.threads import FREE_STATE, let_others_run
+from ..system.threads import FREE_STATE
+from .pace import Pace
 from .plain import MAX_DEPTH
 
 STEP_BYTES: Final = 128 << 10  # of msgpack
-STEP_VALUES: Final = 10_000
 _FEW_ITEMS: Final = 1000
+_SCALARS: Final = frozenset((type(None), bool, int, float, str, bytes))
+_DICTS: Final = frozenset((dict, OrderedDict, defaultdict))
+_COLLECTIONS: Final = frozenset((list, tuple, set, frozenset, deque))
 _MAP_32: Final = b"\xdf"
 _ARRAY_32: Final = b"\xdd"
 
@@ -42,7 +40,7 @@ class Reader:
         self._position = position
         self._decode = decode
         self._step_bytes = step_bytes
-        self._pause_at = position + step_bytes
+        self._pace = Pace()
 
     def read_array_header(self) -> int:
         """Return the number of items in the array that begins here, and move to its first item."""
@@ -96,10 +94,8 @@ class Reader:
             remaining -= max(count, 1)
         return pairs if is_map else items
 
-    def _decode_step(self, encoded: object) -> Any:
-        if self._position >= self._pause_at:
-            self._pause_at = self._position + self._step_bytes
-            let_others_run()
+    def _decode_step(self, encoded: bytes | memoryview) -> Any:
+        self._pace.count(len(encoded))  # each value has at least one byte
         return self._decode(encoded)
 
     def _skip(self, values: int, limit: int) -> bool:
@@ -151,29 +147,41 @@ def _is_array(head: int) -> bool:
 
 def free(objects: list[object]) -> None:
     """Empty the list. Free what nothing else refers to, one object at a time, and change nothing else."""
-    steps = 0
+    pace = Pace()
     while objects:
         if _references_to_last(objects) == _ONLY_IN_LIST:
             _take_apart_last(objects)
         else:
             objects.pop()
-
-        steps += 1
-        if steps % STEP_VALUES == 0:
-            let_others_run()
+        pace.count(1)
 
 
 def _take_apart_last(objects: list[object]) -> None:
     """Replace the last object with its parts. A large container stays, and gives up one item."""
     last: Any = objects[-1]
     kind = type(last)
-    if (kind is dict or kind is OrderedDict or kind is defaultdict) and len(last) > _FEW_ITEMS:
+    if kind in _DICTS and len(last) > _FEW_ITEMS:
         objects.append(last.popitem())
     elif (kind is list or kind is set or kind is deque) and len(last) > _FEW_ITEMS:
         objects.append(last.pop())
     else:
         objects.pop()
-        objects.extend(gc.get_referents(last))
+        objects.extend(parts_of(last))
+
+
+def parts_of(value: Any) -> list[object]:
+    """Return the items of a built-in collection that are no scalars, or the attributes of another object."""
+    kind = type(value)
+    if kind in _SCALARS:
+        return []
+    if kind in _DICTS or kind in _COLLECTIONS:
+        items = value.values() if kind in _DICTS else value
+        return [item for item in items if type(item) not in _SCALARS]
+    try:
+        state = object.__getstate__(value)  # the __dict__, or that and the slots, whatever a class overrides
+    except Exception:  # noqa: BLE001 - an unusual object is freed as a whole
+        return []
+    return [*parts_of(state[0]), *parts_of(state[1])] if isinstance(state, tuple) else parts_of(state)
 
 
 def free_in_background(objects: list[object]) -> None:

@@ -18,14 +18,19 @@ commands and their results use nothing else.
 from __future__ import annotations
 
 import sys
+from functools import partial
 from typing import Any, Final
 
 import msgspec
+
+from .pace import Pace
+from .writer import Writer
 
 MAX_DEPTH: Final = 100
 _BIG_INTEGER: Final = 1
 _SURROGATE_TEXT: Final = 2
 NO_LIMIT: Final = sys.maxsize >> 2  # small enough for mypyc's unboxed integers
+_ONE_PIECE_BYTES: Final = 128 << 10
 _ADVICE: Final = "use None, bool, int, float, str, bytes, list or dict, and no subclass of these"
 TOO_DEEP: Final = f" is nested more than {MAX_DEPTH} deep, or contains itself"
 
@@ -59,20 +64,30 @@ decode: Final = msgspec.msgpack.Decoder(ext_hook=from_extension).decode
 
 
 def encode(
-    value: object, name: str, max_bytes: int = NO_LIMIT, *, is_result: bool = False, is_local: bool = False
+    value: object,
+    name: str,
+    max_bytes: int = NO_LIMIT,
+    *,
+    is_result: bool = False,
+    is_local: bool = False,
+    is_quick: bool = False,
 ) -> bytes:
     """Encode plain data as a tree. Error messages call the value `name`.
 
     Raise TypeError for any other value, and TooLargeError if it takes more than `max_bytes`. Raise ValueError
-    for a lone surrogate, unless `is_local` promises that no other node gets the value."""
+    for a lone surrogate, unless `is_local` promises that no other node gets the value. With `is_quick`, raise
+    TooLongError for a large value: see pace.py."""
     # The size is estimated first, because msgspec crashes the process if it cannot allocate its buffer.
-    check = _Check(max_bytes, is_result, None)
+    check = _Check(max_bytes, is_result, None, is_quick)
     flaw = check.find_flaw(value, 0)
     if check.room >= 0:
         if flaw is not None:
             raise TypeError(f"{name}{flaw}")
         try:
-            data = encode_checked(value, is_local)
+            if max_bytes - check.room <= _ONE_PIECE_BYTES:
+                data = encode_checked(value, is_local)
+            else:
+                data = encode_large(value, is_local, is_quick=is_quick)
         except UnicodeEncodeError as error:
             excerpt = error.object[max(error.start - 30, 0) : error.start + 30]
             raise ValueError(
@@ -91,7 +106,7 @@ def encode_scalar(value: object) -> bytes:
 
 def describe_flaw(value: object) -> str:
     """Return the path to the first part that is not plain data, followed by the problem."""
-    return _Check(NO_LIMIT, False, set()).find_flaw(value, 0) or TOO_DEEP
+    return _Check(NO_LIMIT, False, set(), False).find_flaw(value, 0) or TOO_DEEP
 
 
 class _Check:
@@ -100,16 +115,18 @@ class _Check:
     If `visited_ids` is a set, each list or dict is visited only once. Otherwise the pass ends once `room`
     is negative, so its duration is bounded too."""
 
-    def __init__(self, room: int, allows_tuples: bool, visited_ids: set[int] | None) -> None:
+    def __init__(self, room: int, allows_tuples: bool, visited_ids: set[int] | None, is_quick: bool) -> None:
         self.room = room  # the limit, minus a lower bound of the encoded size
         self._allows_tuples = allows_tuples
         self._visited_ids = visited_ids
+        self._pace = Pace(is_quick)
 
     def find_flaw(self, value: Any, depth: int) -> str | None:
         """Describe the first part of the value that is not plain data, or return None if there is none.
 
         The text is the part's path followed by the problem, such as "[0]['a'] is of type set, …"."""
         kind = type(value)
+        self._pace.count(1)
         if kind is str or kind is bytes:
             self.room -= 1 + len(value)
             return None
@@ -160,6 +177,11 @@ def encode_checked(value: object, allows_surrogates: bool) -> bytes:
         return _encode(value)
     except OverflowError, UnicodeEncodeError:
         return _encode(_with_extensions(value, allows_surrogates))
+
+
+def encode_large(value: object, allows_surrogates: bool, *, is_quick: bool = False) -> bytes:
+    """Like encode_checked(), but in pieces, between which other threads run."""
+    return Writer(partial(encode_checked, allows_surrogates=allows_surrogates), Pace(is_quick)).write(value)
 
 
 def _with_extensions(value: Any, wraps_surrogates: bool) -> Any:

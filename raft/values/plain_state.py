@@ -14,7 +14,8 @@ from typing import Any, Final
 import msgspec
 
 from .gradual import Reader
-from .plain import MAX_DEPTH, TOO_DEEP, describe_flaw, encode_checked, from_extension
+from .pace import Pace
+from .plain import MAX_DEPTH, TOO_DEEP, describe_flaw, encode_large, from_extension
 
 TABLE: Final = b"\xc1"  # no msgpack value begins with this byte
 _REFERENCE: Final = 3
@@ -24,27 +25,34 @@ _SCALARS: Final = frozenset((type(None), bool, int, float, str, bytes))
 _SINGLE_REFERENCE: Final = max(map(sys.getrefcount, [[0]])) + 1
 
 
-def encode(state: object, name: str) -> bytes:
-    """Encode plain data for decode(). Raise TypeError for any other value."""
-    shared = find_shared(state)
+def encode(state: object, name: str, *, is_quick: bool = False) -> bytes:
+    """Encode plain data for decode(). Raise TypeError for any other value.
+
+    With `is_quick`, raise TooLongError for a large state. Otherwise other threads run meanwhile."""
+    shared = find_shared(state, is_quick=is_quick)
     if shared is None:
         raise TypeError(f"{name}{describe_flaw(state)}")
 
     if not shared:
         try:
-            return encode_checked(state, False)
+            return encode_large(state, False, is_quick=is_quick)
         except UnicodeEncodeError:
-            return TABLE + encode_checked([state], True)
+            return _encode_table([state], is_quick)
 
     table = _Table(shared, name)
     last_part = table.with_references(state, 0)
-    return TABLE + encode_checked([*table.parts, last_part], True)
+    return _encode_table([*table.parts, last_part], is_quick)
+
+
+def _encode_table(parts: list[object], is_quick: bool) -> bytes:
+    return b"".join([TABLE, encode_large(parts, True, is_quick=is_quick)])
 
 
 def decode(data: bytes) -> list[Any]:
     """Return the shared lists and dicts of an encoded state, followed by the state itself.
 
-    Other threads run meanwhile. Raise DecodeError, ValueError or TypeError if the data is invalid."""
+    A result of plain.encode() is a state without parts. Other threads run meanwhile. Raise DecodeError,
+    ValueError or TypeError if the data is invalid."""
     parts: list[Any] = []
 
     def resolve(code: int, content: memoryview) -> object:
@@ -65,7 +73,7 @@ def decode(data: bytes) -> list[Any]:
     return parts
 
 
-def find_shared(state: object) -> dict[int, int] | None:
+def find_shared(state: object, *, is_quick: bool = False) -> dict[int, int] | None:
     """Map the id of each shared list and dict to _NO_PART. Return None if the state is not plain data.
 
     A set of all containers' ids would triple the duration. Only a container with several references can be
@@ -74,8 +82,9 @@ def find_shared(state: object) -> dict[int, int] | None:
     visited_ids: set[int] = set()
     shared: dict[int, int] = {}
     level: list[Any] = [[state]]
+    pace = Pace(is_quick)
     for _ in range(MAX_DEPTH + 1):
-        children = _containers_in(level)
+        children = _containers_in(level, pace)
         if children is None:
             return None
         if not children:
@@ -93,13 +102,14 @@ def find_shared(state: object) -> dict[int, int] | None:
     return None
 
 
-def _containers_in(containers: list[Any]) -> list[Any] | None:
+def _containers_in(containers: list[Any], pace: Pace) -> list[Any] | None:
     """Return the lists and dicts directly inside these, or None if a key or an item has a wrong type."""
     children: list[Any] = []
     for container in containers:
         if type(container) is dict:
             pairs: dict[object, object] = container
             for key, item in pairs.items():
+                pace.count(1)
                 if type(key) is not str and type(key) not in _SCALARS:
                     return None
                 if type(item) is dict or type(item) is list:
@@ -109,6 +119,7 @@ def _containers_in(containers: list[Any]) -> list[Any] | None:
         else:
             items: list[object] = container
             for item in items:
+                pace.count(1)
                 if type(item) is dict or type(item) is list:
                     children.append(item)
                 elif type(item) not in _SCALARS:
@@ -122,6 +133,7 @@ class _Table:
     def __init__(self, shared: dict[int, int], name: str) -> None:
         self.parts: list[object] = []
         self._name = name
+        self._pace = Pace()
         self._positions = shared  # by a shared container's id; _NO_PART until the container is a part
         self._references: list[msgspec.msgpack.Ext] = []  # by position
         self._heights: list[int] = []  # by position: how many levels of containers the part has
@@ -131,6 +143,7 @@ class _Table:
         """Return the list or dict with a reference in place of each shared one. It is not changed.
 
         Raise TypeError if it is nested too deep. find_shared() follows only the shortest path to it."""
+        self._pace.count(len(container) + 1)
         self._reach(depth + 1)
         position = self._positions.get(id(container))
         if position is None:  # it is not shared

@@ -229,6 +229,6 @@ class NodeAccess:
         self._loop.parts.snapshots.erased_index = index
 
     def forks(self) -> list[object]:
-        """Return a token for each child process that writes a snapshot or computes a digest."""
+        """Return a token for each job that writes a snapshot or computes a digest."""
         parts = self._loop.parts
         return [child for child in (parts.snapshots.child, parts.digests.child) if child is not None]

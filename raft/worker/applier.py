@@ -3,7 +3,8 @@
 The worker is the one thread that runs the Raft loop. In one iteration of that loop it applies a bounded
 amount, because a restarted node may have a million entries to apply and must still respond to heartbeats. The
 *cost* of an entry is its number of commands, plus an extra cost that the application reports for unusually
-slow work. An iteration's *budget* is a cost of COMMANDS_PER_ITERATION.
+slow work. An iteration's *budget* is a cost of COMMANDS_PER_ITERATION. A machine may also leave a single
+entry unfinished, and complete it in the following iterations.
 """
 
 from __future__ import annotations
@@ -11,6 +12,8 @@ from __future__ import annotations
 from ..application.application import Application
 from ..application.batch import decode_batch
 from ..application.replicated import ReplicatedMachine
+from ..application.replies import Reply
+from ..application.request import Request
 from ..core.core import RaftCore
 from ..core.messages import Entry, EntryKind
 from .clock import Clock
@@ -67,6 +70,9 @@ class Applier:
         # The extra cost that Application.after_apply has reported in this iteration. begin_iteration() also
         # uses it to mark the whole budget as spent.
         self._extra_cost = 0
+        # The entry that the machine has left unfinished: when it began, its size, its requests and replies.
+        self._unfinished: tuple[float, int, list[Request], list[Reply]] | None = None
+        self._has_finished_late = False  # such an entry has ended since begin_iteration()
         self._state = core.state
         self._machine = machine
         self._application = application
@@ -78,8 +84,10 @@ class Applier:
     def begin_iteration(self, *, may_apply: bool) -> None:
         """Reset the budget of advance() for a new iteration.
 
-        If `may_apply` is false, the whole budget counts as spent, so advance() applies nothing."""
-        self._extra_cost = 0 if may_apply else COMMANDS_PER_ITERATION
+        If `may_apply` is false, the whole budget counts as spent, so advance() applies nothing. So it does
+        after an entry that took several iterations, because reads have waited for that entry."""
+        self._extra_cost = 0 if may_apply and not self._has_finished_late else COMMANDS_PER_ITERATION
+        self._has_finished_late = False
 
     def was_slow(self) -> bool:
         """Return whether the extra cost of slow entries has used at least half of this iteration's budget.
@@ -91,12 +99,11 @@ class Applier:
     def advance(self) -> bool:
         """Apply committed entries until the budget is used. Return whether more entries are left."""
         machine = self._machine
-        if not machine.is_verified:
-            return False
-
         inflight = self._proposals.inflight  # this leader's unapplied entries, with their requests
         cost = self._extra_cost
         while machine.applied_index < self._state.commit_index and cost < COMMANDS_PER_ITERATION:
+            if machine.is_busy:
+                break
             if not inflight or inflight[0].index > machine.applied_index + 1:
                 # No request waits for the next entry, so it is read from the log.
                 cost += self._apply_from_log()
@@ -109,6 +116,15 @@ class Applier:
                 self._proposals.note_replies(entry.requests)
         return machine.applied_index < self._state.commit_index
 
+    def continue_work(self) -> None:
+        """Let the busy machine do one step. Reply to the requests of its entry once that is complete."""
+        self._machine.continue_work()
+        if self._unfinished is not None and not self._machine.is_busy:
+            began_ms, size, requests, replies = self._unfinished
+            self._unfinished = None
+            self._has_finished_late = True
+            self._finish_entry(began_ms, size, requests, replies)
+
     def apply_whole_log(self) -> None:
         """Apply all entries, committed or not. Only for RaftNode.replay, because the node cannot run on."""
         machine = self._machine
@@ -116,6 +132,7 @@ class Applier:
         while machine.applied_index < log.last_index:
             for entry in log.entries(machine.applied_index + 1, log.last_index + 1, BYTES_PER_READ):
                 apply_stored(machine, entry)
+                machine.finish_work()
 
     def install(self, machine: ReplicatedMachine, configuration: bytes) -> None:
         """Replace the machine's state with a snapshot from the leader."""
@@ -128,14 +145,7 @@ class Applier:
         began_ms = self._clock.monotonic_ms()
         self._commits.add((began_ms - entry.proposed_ms) / 1000)
         replies = self._machine.apply_commands(entry.index, entry.term, entry.at_ms, entry.commands)
-        extra_cost = self._finish_entry(began_ms, entry.size)
-
-        first = 0
-        for request in entry.requests:
-            end = first + len(request.commands)
-            request.reply(replies[first:end])
-            first = end
-        return len(entry.commands) + extra_cost
+        return len(entry.commands) + self._finish_entry(began_ms, entry.size, entry.requests, replies)
 
     def _apply_from_log(self) -> int:
         """Apply the next entries for which no request waits on this node. Return their cost."""
@@ -150,24 +160,37 @@ class Applier:
             apply_stored(self._machine, entry)
             if entry.kind == EntryKind.CONFIGURATION:
                 self.configuration = entry.data
-            cost += 1 + len(entry.data) // BYTES_PER_COMMAND + self._finish_entry(began_ms, len(entry.data))
-            if cost >= COMMANDS_PER_ITERATION:
+            cost += 1 + len(entry.data) // BYTES_PER_COMMAND
+            cost += self._finish_entry(began_ms, len(entry.data), [], [])
+            if cost >= COMMANDS_PER_ITERATION or self._machine.is_busy:
                 break
         return cost
 
-    def _finish_entry(self, began_ms: float, size: int) -> int:
-        """Do the bookkeeping after an entry. Return the extra cost that the application reports."""
+    def _finish_entry(self, began_ms: float, size: int, requests: list[Request], replies: list[Reply]) -> int:
+        """Do the bookkeeping after an entry, and reply. Return the extra cost that the application reports.
+
+        If the machine has not completed the entry, leave all that to continue_work()."""
+        machine = self._machine
+        if machine.is_busy:
+            self._unfinished = (began_ms, size, requests, replies)
+            return 0
+
         took_ms = self._clock.monotonic_ms() - began_ms
         self.spent_ms += took_ms
         self.applied_bytes += size
         extra_cost = self._application.after_apply(took_ms)  # may read digest_due, which is reset below
         self._extra_cost += extra_cost
 
-        machine = self._machine
         if machine.digest_due:  # the entry asks every member for a digest
             machine.digest_due = False
             is_new = machine.applied_index > self._replay_index  # not replayed after a restart
             is_caught_up = self._state.commit_index - machine.applied_index <= LIVE_ENTRIES
             # With False, applied() only records the entry's index, and computes no digest.
             self._digests.applied(is_new and is_caught_up)
+
+        first = 0
+        for request in requests:
+            end = first + len(request.commands)
+            request.reply(replies[first:end])
+            first = end
         return extra_cost

@@ -13,9 +13,6 @@ all signals and collects no garbage, because a handler or a finalizer could do a
 
 The child first releases every file except its pipe to the parent, including the connections of libraries such
 as pymongo. The child dies with its parent, and is killed if it is stuck, or after a time limit.
-
-To keep the clients' latency low, the child runs at a low priority and sleeps after each chunk. Its file
-is fsynced in small pieces (raft/storage/snapshots.py), so an fsync of the log never waits for the whole file.
 """
 
 from __future__ import annotations
@@ -32,18 +29,12 @@ from enum import Enum
 from functools import partial
 from pathlib import Path
 
-from ..application.replicated import NICE, ReplicatedMachine
+from ..application.replicated import NICE
 from ..storage.errors import DiskFullError, NoSnapshotError
-from ..storage.snapshots import SnapshotStore
 from ..system.sockets import end_with_parent, give_way
 
 TIMEOUT_S = 1800.0
 STUCK_S = 5.0  # a child whose threads have all slept for this long waits for a lock that nobody will release
-# After each chunk (256 KiB), the child sleeps for as long as the chunk took plus SLEEP_S, up to MAX_SLEEP_S.
-# The child thus slows down further when the CPU or the disk is busy. While a chunk takes less than
-# MAX_SLEEP_S, the child uses at most about half a core. SLEEP_S limits its writes to about 40 MB/s.
-SLEEP_S = 0.006
-MAX_SLEEP_S = 0.025
 
 # A child writes one message: a byte with its ChildResult, and then its result or its error. The exit code
 # would not do, because a user's program may reap all children. A pipe accepts this many bytes in one write.
@@ -173,12 +164,23 @@ def fork_result(compute: Callable[[], bytes], *, timeout_s: float = TIMEOUT_S, n
     return Child(pid, reader, timeout_s)
 
 
-def take_snapshot(machine: ReplicatedMachine, store: SnapshotStore, configuration: bytes) -> Child:
-    """Fork a child that writes the machine's current state to the store. Raise OSError if the fork fails.
+def attempt(compute: Callable[[], bytes]) -> tuple[ChildResult, bytes]:
+    """Call compute(). Return DONE and its result, or the kind of its failure and the error's text."""
+    try:
+        result = compute()
+        if len(result) > _MESSAGE_BYTES:
+            raise ValueError(f"a result of {len(result)} bytes, at most {_MESSAGE_BYTES}")
+    except DiskFullError as error:
+        return ChildResult.DISK_FULL, _shortened(str(error))
+    except NoSnapshotError as error:
+        return ChildResult.REFUSED, _shortened(str(error))
+    except BaseException as error:  # noqa: BLE001 - the worker receives the error
+        return ChildResult.FAILED, _shortened(f"{type(error).__name__}: {error}")
+    return ChildResult.DONE, result
 
-    `configuration` is the cluster's encoded configuration at the machine's applied_index. Once the child is
-    DONE, call store.adopt(index). After any other outcome, call store.discard_unfinished()."""
-    return fork_result(partial(_write_snapshot, machine, store, configuration), nice=machine.snapshot_nice)
+
+def _shortened(text: str) -> bytes:
+    return text.encode("utf-8", "replace")[:_MESSAGE_BYTES]
 
 
 def _fork(work: Callable[[], None]) -> int:
@@ -201,37 +203,16 @@ def _fork(work: Callable[[], None]) -> int:
 # --- in the child
 
 
-def _write_snapshot(machine: ReplicatedMachine, store: SnapshotStore, configuration: bytes) -> bytes:
-    """Write the machine to the store, slowly enough not to delay the log's writes. Return an empty result."""
-    writer = store.writer(machine.applied_index, machine.applied_term, configuration)
-    try:
-        began = time.monotonic()
-        for chunk in machine.dump():
-            writer.write(chunk)
-            time.sleep(min(SLEEP_S + time.monotonic() - began, MAX_SLEEP_S))
-            began = time.monotonic()
-        writer.commit()
-    except BaseException:
-        writer.abort()
-        raise
-    return b""
-
-
 def _run_child(compute: Callable[[], bytes], reader: int, pipe: int, parent: int, nice: int) -> None:
     """Run compute(), and report its result or its error."""
-    try:
+
+    def detach_and_compute() -> bytes:
         os.close(reader)  # leaves a free descriptor, even if the parent is at its limit
         _detach(pipe, parent, nice)
-        result = compute()
-        if len(result) > _MESSAGE_BYTES:
-            raise ValueError(f"a result of {len(result)} bytes, at most {_MESSAGE_BYTES}")
-        _report(pipe, ChildResult.DONE, result)
-    except DiskFullError as error:
-        _report_error(pipe, ChildResult.DISK_FULL, str(error))
-    except NoSnapshotError as error:
-        _report_error(pipe, ChildResult.REFUSED, str(error))
-    except BaseException as error:  # noqa: BLE001 - the parent receives the error, and this process exits
-        _report_error(pipe, ChildResult.FAILED, f"{type(error).__name__}: {error}")
+        return compute()
+
+    result, content = attempt(detach_and_compute)
+    os.write(pipe, bytes([result.value]) + content)
 
 
 def _detach(pipe: int, parent: int, nice: int) -> None:
@@ -247,14 +228,6 @@ def _detach(pipe: int, parent: int, nice: int) -> None:
         os.close(null_fd)
 
     give_way(nice)
-
-
-def _report_error(pipe: int, result: ChildResult, text: str) -> None:
-    _report(pipe, result, text.encode("utf-8", "replace")[:_MESSAGE_BYTES])
-
-
-def _report(pipe: int, result: ChildResult, content: bytes) -> None:
-    os.write(pipe, bytes([result.value]) + content)
 
 
 # --- in the parent

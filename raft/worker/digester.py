@@ -13,6 +13,7 @@ from ..application.replicated import ReplicatedMachine
 from ..core.invariants import InvariantError
 from ..storage.errors import NoSnapshotError
 from .child import Child, ChildResult, fork_result
+from .jobs import Job, ThreadJob
 
 log = logging.getLogger(__name__)
 
@@ -21,7 +22,7 @@ _POLL_INTERVAL_S = 0.005
 # The first field of a job's result: see _compute_digest.
 _SUCCEEDED = b"+"
 _FAILED = b"-"
-# What a job writes into shared memory before its result: the CPU time in microseconds, and the bytes' hash.
+# What a job writes into shared memory before its result: its cost in microseconds, and the bytes' hash.
 _EARLY_RESULT = re.compile(rb"(\d+) ([0-9a-f]{64})")
 
 Fork = Callable[[Callable[[], bytes]], Child]
@@ -40,14 +41,13 @@ class ComputedDigest:
 class Digester:
     """Computes the digest of the state machine without stopping the worker. Owned by the worker.
 
-    A small state is hashed directly, which is quicker than a fork. A large state is hashed by a forked child,
-    whose copy of the state does not change (raft/worker/child.py explains why that is safe). The worker then
-    pauses only while the kernel copies the page tables. Only one digest is computed at a time."""
+    A small state is hashed directly, and a large one by a job (raft/worker/jobs.py). Only one digest is
+    computed at a time."""
 
     def __init__(self, machine: ReplicatedMachine, fork: Fork = fork_result) -> None:
         self._machine = machine
         self._fork = fork
-        self.child: Child | None = None
+        self.child: Job | None = None
         self._index = 0  # the log index of the running job's digest
         self._poll_at_s = 0.0
         self._pause_s = 0.0  # for which the job's start has paused the worker
@@ -75,12 +75,15 @@ class Digester:
             if frozen.is_small():
                 return ComputedDigest(index, frozen.digest(), time.perf_counter() - began)
             shared_memory = mmap.mmap(-1, mmap.PAGESIZE)
-            self.child = self._fork(lambda: _compute_digest(frozen, shared_memory))
+            if frozen.is_copy:  # the job waits while the copy is made, and so do the node's calls
+                self.child = ThreadJob(lambda: _compute_digest(frozen, shared_memory, time.perf_counter))
+            else:
+                self.child = self._fork(lambda: _compute_digest(frozen, shared_memory, time.thread_time))
         except NoSnapshotError as error:
             log.warning("no digest of the state at %d: %s", index, error)
             return None
         except OSError as error:
-            log.warning("no digest of the state at %d: no child process: %s", index, error)
+            log.warning("no digest of the state at %d: no child process or thread: %s", index, error)
             return None
 
         self._pause_s = time.perf_counter() - began  # includes a user's snapshot()
@@ -112,16 +115,16 @@ class Digester:
         if shared_memory is None:
             return None
         if outcome.result is not ChildResult.DONE or child.result is None:
-            log.warning("no digest of the state at %d: in the child: %s", self._index, outcome.message)
+            log.warning("no digest of the state at %d: %s", self._index, outcome.message)
             return None
 
-        status, cpu_us, text = child.result.split(b" ", 2)
+        status, cost_us, text = child.result.split(b" ", 2)
         if status != _SUCCEEDED:
             raise InvariantError(text.decode("utf-8", "replace"))
-        return self._computed(text, cpu_us)
+        return self._computed(text, cost_us)
 
-    def _computed(self, digest: bytes, cpu_us: bytes) -> ComputedDigest:
-        cost_s = int(cpu_us) / 1e6 + self._pause_s
+    def _computed(self, digest: bytes, cost_us: bytes) -> ComputedDigest:
+        cost_s = int(cost_us) / 1e6 + self._pause_s
         return ComputedDigest(self._index, digest.decode(), cost_s, self._bytes_hash)
 
     def abandon(self) -> None:
@@ -138,13 +141,16 @@ class Digester:
             child.cancel()
 
 
-def _compute_digest(machine: ReplicatedMachine, shared_memory: mmap.mmap) -> bytes:
-    """Return a job's result: a status, the CPU time in microseconds, and the digest or the error's text."""
+def _compute_digest(
+    machine: ReplicatedMachine, shared_memory: mmap.mmap, timer: Callable[[], float]
+) -> bytes:
+    """Return a job's result: a status, the cost in microseconds, and the digest or the error's text."""
+    began = timer()
     bytes_hash = machine.bytes_hash()
-    shared_memory.write(b"%d %b" % (time.thread_time() * 1e6, bytes_hash.encode()))
+    shared_memory.write(b"%d %b" % ((timer() - began) * 1e6, bytes_hash.encode()))
     try:
         digest = machine.digest()
     except InvariantError as error:
         # The text is cut, because a child's result may have at most 2000 bytes (raft/worker/child.py).
         return b"%b 0 %b" % (_FAILED, str(error).encode()[:1000])
-    return b"%b %d %b" % (_SUCCEEDED, time.thread_time() * 1e6, digest.encode())
+    return b"%b %d %b" % (_SUCCEEDED, (timer() - began) * 1e6, digest.encode())

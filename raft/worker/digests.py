@@ -34,9 +34,9 @@ from ..core.core import RaftCore
 from ..peers.messages import DigestReport
 from ..settings.modes import LIBRARY, Mode
 from ..storage.errors import DivergedError
-from .child import Child
 from .digester import ComputedDigest, Digester
 from .interfaces import Network
+from .jobs import Job
 
 log = logging.getLogger(__name__)
 
@@ -85,8 +85,8 @@ class DigestComparison:
         self.agreed_index = 0  # the last index at which a majority of the voters had this node's digest
 
     @property
-    def child(self) -> Child | None:
-        """The child process that is computing a digest, if any."""
+    def child(self) -> Job | None:
+        """The job that is computing a digest, if any."""
         return self._digester.child
 
     # --- on the leader ---

@@ -51,9 +51,8 @@ class Housekeeping:
         parts.digests.poll(now)
         self._router.requests.is_disputed = parts.digests.is_disputed
         parts.snapshot_sender.advance(now)
-        parts.snapshot_receiver.advance(now)
-        if not parts.machine.is_verified:
-            parts.machine.poll_verification()
+        if not parts.machine.is_busy:
+            parts.snapshot_receiver.advance(now)
         parts.full_disk.advance(now)
         self._router.transfers.advance()
         self._router.membership.moved(parts.own_membership.moved_to())  # the leader's own address may be new
@@ -152,7 +151,7 @@ class Housekeeping:
             and state.leader_is_alive()
             and not (parts.board.current.pending_requests or state.log.is_nearly_full or parts.snapshots.busy)
             and parts.snapshot_receiver.incoming is None
-            and parts.machine.is_verified
+            and not parts.machine.is_busy
             and state.transfer_target is None
         )
 

@@ -162,14 +162,18 @@ class Loop:
         self._receive_all(messages, has_requests=bool(accepted))
         self._take_events()
         self._notice_role()
-        is_housekeeping_due = self.now >= self.housekeeping.due_ms
+        is_housekeeping_due = self.now >= self.housekeeping.due_ms or self.machine.is_busy
         if is_housekeeping_due:
             self._run_timers()
             self.housekeeping.before_effects(self.now, self.at_ms)
 
         self._route_requests(accepted)
+        was_busy = self.machine.is_busy
         self._execute_effects()
-        self._apply_and_reply()
+        if was_busy:
+            self._continue_work()
+        else:
+            self._apply_and_reply()
 
         self._finish_housekeeping(is_housekeeping_due)
         self.parts.network.flush()
@@ -334,6 +338,16 @@ class Loop:
             self.unfinished = True
         self._flush_due_ms = self.application.flush(self.now)  # other output, such as notifications
 
+    def _continue_work(self) -> None:
+        """Do one step of the machine's long work (steps.py), instead of applying entries and serving reads.
+
+        Housekeeping thus follows the last step, so that a due snapshot begins before the next long work."""
+        self.parts.applier.continue_work()
+        self._notice_role()
+        self.unfinished = True
+        self._postponed = False
+        self._flush_due_ms = self.application.flush(self.now)
+
     def _finish_housekeeping(self, is_due: bool) -> None:
         """Do the periodic work that must follow the effects, and set the timers again."""
         housekeeping = self.housekeeping
@@ -347,7 +361,7 @@ class Loop:
 
     def wait_s(self) -> float:
         """Return how long the worker may wait for its sockets before the next iteration."""
-        if self.unfinished or self.router.reads.gathered:
+        if self.unfinished or self.machine.is_busy or self.router.reads.gathered:
             return 0.0
 
         now = self.clock.monotonic_ms()

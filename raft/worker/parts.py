@@ -186,11 +186,12 @@ class Parts:
         )
 
     def close(self) -> None:
-        """Release the files and child processes of snapshots."""
+        """Release the files, jobs and tasks of snapshots and digests."""
+        self.machine.cancel_work()
+        self.digests.close()
         self.snapshots.close()
         self.snapshot_sender.close()
         self.snapshot_receiver.close()
-        self.machine.cancel_verification()
 
 
 def _new_core(

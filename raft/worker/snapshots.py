@@ -1,6 +1,6 @@
 """Decides when this node takes a snapshot, and compacts the log afterwards (thesis chapter 5).
 
-A forked child (raft/worker/child.py) writes the snapshot. Meanwhile the worker, the one thread that runs the
+A job (raft/worker/jobs.py) writes the snapshot. Meanwhile the worker, the one thread that runs the
 Raft loop, continues. A snapshot begins on request, or when the entries since the last snapshot are too many,
 too large, or too slow to replay. The limits for the size and the replay time grow with the state, because a
 larger state makes a snapshot more expensive.
@@ -30,8 +30,9 @@ from ..application.request import NEVER, Request
 from ..storage.errors import CorruptSnapshotError, FormatVersionError, NoSnapshotError, StorageError
 from ..storage.snapshots import SnapshotInfo, SnapshotStore
 from .applier import Applier
-from .child import Child, ChildResult, Outcome, take_snapshot
+from .child import ChildResult, Outcome
 from .interfaces import Log
+from .jobs import Job, take_snapshot
 from .snapshot_sender import SnapshotSender
 
 log = logging.getLogger(__name__)
@@ -58,7 +59,7 @@ COMPACT_EVERY_MS = 20.0  # the pause between removing two log files; each remova
 RETRY_MS = 60_000.0  # the pause after a failure that is not fatal, unless a client requests a snapshot
 CHUNKS_PER_STEP = 16  # how much of a snapshot one call of advance() verifies; a chunk has up to 256 KiB
 
-Fork = Callable[[ReplicatedMachine, SnapshotStore, bytes], Child]
+Fork = Callable[[ReplicatedMachine, SnapshotStore, bytes], Job]
 
 _ADVICE = {
     ChildResult.DISK_FULL: "free some space on this disk: until then the log keeps growing",
@@ -95,7 +96,7 @@ class Snapshots:
         sender: SnapshotSender,
     ) -> None:
         self.fork: Fork = take_snapshot
-        self.child: Child | None = None  # the process that is writing a snapshot
+        self.child: Job | None = None  # the job that is writing a snapshot
         self.erased_index = 0  # set by the application: the latest entry that erased data from the state
         self._machine = machine
         self._store = store
@@ -158,7 +159,7 @@ class Snapshots:
             self._note_erasure(self.erased_index)
         if self._sender.was_discarded or self._verifying is not None:
             self._verify()
-        if self.child is None and self._is_due(now):
+        if self.child is None and not self._machine.is_busy and self._is_due(now):
             self._begin(now)
         if self._compact_to and now >= self._compact_at:
             self._compact(now)
@@ -256,7 +257,7 @@ class Snapshots:
         try:
             self.child = self.fork(machine.freeze(), self._store, self._applier.configuration)
         except OSError as error:
-            self._postpone(index, f"there can be no child process: {error}", _NO_FORK_ADVICE, now)
+            self._postpone(index, f"there can be no child process or thread: {error}", _NO_FORK_ADVICE, now)
             return
         except NoSnapshotError as error:
             self._postpone(index, str(error), _ADVICE[ChildResult.REFUSED], now)
@@ -268,7 +269,7 @@ class Snapshots:
         self._poll_at = now + POLL_MS
         log.info("snapshot of entry %d begun: %d entries since the last one", index, index - self.index)
 
-    def _poll(self, child: Child, now: float) -> None:
+    def _poll(self, child: Job, now: float) -> None:
         outcome = child.poll()
         if outcome is None:
             self._poll_at = now + POLL_MS

@@ -6,6 +6,7 @@ from enum import Enum, Flag
 from typing import Any, Final
 
 from .. import plain
+from ..pace import Pace
 from .classes import CONTENT, MISSING, TAG, Classes, Record, is_record, is_scalar
 from .leaves import LEAF_BY_CLASS
 
@@ -35,7 +36,14 @@ class Flattener:
     """One pass over a value. Error messages call the value `name`."""
 
     def __init__(
-        self, classes: Classes, name: str, max_bytes: int, *, marks_defaults: bool, keeps_shared: bool
+        self,
+        classes: Classes,
+        name: str,
+        max_bytes: int,
+        *,
+        marks_defaults: bool,
+        keeps_shared: bool,
+        is_quick: bool,
     ) -> None:
         self._classes = classes
         self._name = name
@@ -43,6 +51,7 @@ class Flattener:
         self._room = max_bytes  # the limit, minus a lower bound of the encoded size
         self._marks_defaults = marks_defaults
         self._keeps_shared = keeps_shared
+        self._pace = Pace(is_quick)
         self._is_in_key = False  # or in an item of a set
         self._data_by_id: dict[int, object] = {}
         self._visited: list[object] = []  # keeps the ids valid, also for values that a descriptor computes
@@ -63,6 +72,7 @@ class Flattener:
         """Flatten a value that will be inside `depth` plain lists and dicts."""
         kind = type(value)
         self._room -= 1
+        self._pace.count(1)
         if kind is str or kind is bytes:
             self._room -= len(value)
             return value
@@ -110,7 +120,7 @@ class Flattener:
             return {TAG: ":tuple", CONTENT: self._items(list(value), depth + 2)}
         if kind is set or kind is frozenset:
             items = [self._key(item, depth + 2) for item in value]
-            return {TAG: ":set" if kind is set else ":frozenset", CONTENT: sorted(items, key=_encode_key)}
+            return {TAG: ":set" if kind is set else ":frozenset", CONTENT: sorted(items, key=self._sort_key)}
 
         leaf = LEAF_BY_CLASS.get(kind)
         if leaf is not None:
@@ -156,7 +166,7 @@ class Flattener:
         return data
 
     def _dict(self, pairs: dict[object, object], depth: int) -> object:
-        is_plain = TAG not in pairs and all(is_scalar(key) for key in pairs)
+        is_plain = TAG not in pairs and self._has_scalar_keys(pairs)
         if not is_plain:
             depth += 1
 
@@ -170,6 +180,17 @@ class Flattener:
         if len(data) < len(pairs):
             raise _RefusedError(" has several keys that are stored alike: use no NaN in a key")
         return data if is_plain else {TAG: ":dict", CONTENT: data}
+
+    def _has_scalar_keys(self, pairs: dict[object, object]) -> bool:
+        for key in pairs:
+            self._pace.count(1)
+            if not is_scalar(key):
+                return False
+        return True
+
+    def _sort_key(self, data: object) -> bytes:
+        self._pace.count(1)
+        return _encode_key(data)
 
     def _key(self, key: object, depth: int) -> object:
         was_in_key = self._is_in_key

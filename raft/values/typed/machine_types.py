@@ -43,9 +43,10 @@ class Types:
         Raise TypeError for a wrong type, ValueError for a violated constraint, and plain.TooLargeError once
         a lower bound of the size exceeds `max_bytes`."""
         Check(self._records, role, None).run(self._shapes[role], value)
-        return Flattener(self._classes, role, max_bytes, marks_defaults=True, keeps_shared=False).flatten(
-            value
+        flattener = Flattener(
+            self._classes, role, max_bytes, marks_defaults=True, keeps_shared=False, is_quick=False
         )
+        return flattener.flatten(value)
 
     def check_readable(self, data: object, role: str) -> None:
         """Raise TypeError if a node with the same code would refuse this result of flatten_call()."""
@@ -67,22 +68,37 @@ class Types:
         return value
 
     def flatten(
-        self, value: object, name: str, *, keeps_shared: bool = False, max_bytes: int = NO_LIMIT
+        self,
+        value: object,
+        name: str,
+        *,
+        keeps_shared: bool = False,
+        max_bytes: int = NO_LIMIT,
+        is_quick: bool = False,
     ) -> object:
         """Return any value as plain data, or raise TypeError. Error messages call the value `name`.
 
         With `keeps_shared`, a mutable object that occurs several times becomes one list or dict."""
-        flattener = Flattener(self._classes, name, max_bytes, marks_defaults=False, keeps_shared=keeps_shared)
+        flattener = Flattener(
+            self._classes, name, max_bytes, marks_defaults=False, keeps_shared=keeps_shared, is_quick=is_quick
+        )
         return flattener.flatten(value)
 
     def rebuild(
-        self, data: object, names: frozenset[str] | None = None, *, shared: list[Any] | None = None
+        self,
+        data: object,
+        names: frozenset[str] | None = None,
+        *,
+        shared: list[Any] | None = None,
+        is_quick: bool = False,
     ) -> Any:
         """Return the value of stored data without checking its types, or raise UnreadableError.
 
         A field that the data lacks gets its default. So does a field outside `names` whose class is in
         `names`. Each list or dict in `shared` becomes one object, wherever it occurs."""
-        return Rebuilder(self._classes, names, is_strict=False, shared=shared).rebuild(data)
+        return Rebuilder(self._classes, names, is_strict=False, shared=shared, is_quick=is_quick).rebuild(
+            data
+        )
 
     def simple_defaults(self) -> dict[str, str]:
         """Return a text for each constant default that contains no other value, by the name of its field."""

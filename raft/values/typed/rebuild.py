@@ -5,9 +5,8 @@ from __future__ import annotations
 from enum import Enum, Flag
 from typing import Any, Final
 
-from ...system.threads import let_others_run
 from .. import plain
-from ..gradual import STEP_VALUES
+from ..pace import Pace, TooLongError
 from .classes import CONTENT, MARK, MISSING, TAG, Classes, Field, Record, is_scalar
 from .leaves import LEAF_BY_TAG
 
@@ -26,8 +25,7 @@ class Rebuilder:
     A strict pass refuses what a lenient pass ignores: an unknown field that is not marked, a failing
     __post_init__, and the use of a name outside `names`, of which its error says `if_outside`.
 
-    `shared` is given for a state. Each list or dict in it becomes one object, wherever it occurs. A state may
-    be large, so other threads run during its pass."""
+    `shared` is given for a state. Each list or dict in it becomes one object, wherever it occurs."""
 
     def __init__(
         self,
@@ -37,6 +35,7 @@ class Rebuilder:
         is_strict: bool,
         if_outside: str = NOT_AGREED,
         shared: list[Any] | None = None,
+        is_quick: bool = False,
     ) -> None:
         self._classes = classes
         self._names = names
@@ -45,18 +44,18 @@ class Rebuilder:
         self._shared_by_id: dict[int, object] | None = None  # MISSING until the value is rebuilt
         if shared:
             self._shared_by_id = dict.fromkeys(map(id, shared), MISSING)
-        self._values_until_pause = plain.NO_LIMIT if shared is None else STEP_VALUES
+        self._pace = Pace(is_quick)
 
     def rebuild(self, data: object) -> Any:
         try:
             return self._value(data, 0)
-        except UnreadableError, MemoryError:
+        except UnreadableError, MemoryError, TooLongError:
             raise
         except Exception as error:  # from a constructor, or from a user's __hash__ or default_factory
             raise UnreadableError(f"the data is malformed: {_describe(error)}") from error
 
     def _value(self, data: Any, depth: int) -> object:
-        self._count_value()
+        self._pace.count(1)
         kind = type(data)
         if kind is not dict and kind is not list:
             if not is_scalar(data):
@@ -71,12 +70,6 @@ class Rebuilder:
         if shared_by_id[id(data)] is MISSING:
             shared_by_id[id(data)] = self._convert(data, depth + 1)
         return shared_by_id[id(data)]
-
-    def _count_value(self) -> None:
-        self._values_until_pause -= 1
-        if not self._values_until_pause:
-            self._values_until_pause = STEP_VALUES
-            let_others_run()
 
     def _convert(self, data: Any, depth: int) -> object:
         if type(data) is list:
@@ -184,14 +177,14 @@ class Rebuilder:
 
     def _field(self, field: Field, data: object, is_agreed: bool, depth: int) -> object:
         if is_scalar(data):
-            self._count_value()
+            self._pace.count(1)
             return data
         names = self._names
         if not is_agreed:
             self._names = None  # a new field's default may be of a new class
         try:
             value = self._value(data, depth)
-        except MemoryError:
+        except MemoryError, TooLongError:
             raise
         except UnreadableError as unreadable:
             raise UnreadableError(f"{field.name}: {unreadable}") from None

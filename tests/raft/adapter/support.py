@@ -7,6 +7,7 @@ from pathlib import Path
 from typing import Any
 
 from super_node.raft import RaftClient, RaftNode, Settings, StateMachine, load_settings
+from super_node.raft.node import own_process
 from tests.support.loop import loop_of
 from tests.support.ports import free_ports
 from tests.support.waiting import eventually
@@ -49,6 +50,7 @@ class Nodes:
         self.ports = dict(enumerate(free_ports(4), 1))
         self.size = 3
         self.node_class = RaftNode
+        self.may_fork = False  # as with `super-raft serve`
         self.sections: dict[str, dict[str, Any]] = {}
         self.running: dict[int, RaftNode] = {}
         self.clients: list[RaftClient] = []
@@ -65,6 +67,8 @@ class Nodes:
 
     def start(self, node_id: int, machine: StateMachine | None = None, **options: Any) -> RaftNode:
         node = self.node_class(node_id, settings=self.settings(), machine=machine or Notes(), **options)
+        if self.may_fork:
+            own_process(node)
         node.start()
         self.running[node_id] = node
         return node

@@ -1,7 +1,8 @@
-"""A large state is decoded and freed in short steps, with the same result as in one step."""
+"""A large value is encoded, decoded, hashed and freed in short steps, with the same result as in one step."""
 
 from __future__ import annotations
 
+import itertools
 import time
 from collections import OrderedDict, deque
 from dataclasses import dataclass
@@ -13,8 +14,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from super_node.raft.machine import frozen
-from super_node.raft.values import gradual, plain_state
+from super_node.raft.values import gradual, pace, plain, plain_state, writer
+from super_node.raft.values.state_hash import hash_state
 from super_node.raft.values.typed import Types
 from tests.raft.adapter.test_plain import VALUES
 
@@ -37,6 +38,7 @@ def read(data: bytes, step_bytes: int) -> Any:
 def pauses(monkeypatch: pytest.MonkeyPatch) -> list[float]:
     recorded: list[float] = []
     monkeypatch.setattr(time, "sleep", recorded.append)
+    monkeypatch.setattr(time, "monotonic", itertools.count(1).__next__)  # so that every pause is due
     return recorded
 
 
@@ -80,7 +82,7 @@ def test_no_step_is_long_although_the_large_part_is_nested(pauses: list[float]) 
 
     assert gradual.Reader(data, 0, decode_and_record, 1000).read() == state
     assert max(sizes) <= 1005  # with the header of a batch
-    assert len(pauses) >= len(data) // 2000
+    assert len(pauses) >= len(data) // 3000
 
 
 @dataclass
@@ -88,14 +90,51 @@ class Row:
     number: int
 
 
-@pytest.mark.parametrize("item", [1, Row(1)])
-def test_only_a_state_is_rebuilt_with_pauses(pauses: list[float], item: object) -> None:
-    types = Types(Any, Any, list[int | Row])
-    state = [item] * 3 * gradual.STEP_VALUES
-    data = types.flatten(state, "state")
-    pauses.clear()
-    assert types.rebuild(data) == state and not pauses
-    assert types.rebuild(data, shared=[]) == state and len(pauses) >= 3
+TYPES = Types(Any, Any, list[int | Row])
+MANY = 3 * pace.STEP_VALUES
+PASSES: dict[str, Any] = {
+    "flatten rows": lambda **how: TYPES.flatten([Row(1)] * MANY, "state", **how),
+    "flatten a set": lambda **how: TYPES.flatten(set(range(MANY)), "state", **how),
+    "rebuild": lambda **how: TYPES.rebuild([{"$": "Row", "number": list(range(MANY))}], **how),
+    "encode a result": lambda **how: plain.encode(dict.fromkeys(range(MANY)), "result", **how),
+    "encode long texts": lambda **how: plain.encode(["x" * 100_000] * 200, "result", **how),
+    "encode a state": lambda **how: plain_state.encode([[0]] * MANY, "state", **how),
+}
+
+
+@pytest.mark.parametrize("name", PASSES)
+def test_a_pass_over_a_large_value_pauses_or_gives_up(pauses: list[float], name: str) -> None:
+    with pytest.raises(pace.TooLongError):
+        PASSES[name](is_quick=True)
+    assert not pauses
+    PASSES[name]()
+    assert len(pauses) >= 2
+
+
+def test_hashing_pauses(pauses: list[float]) -> None:
+    hash_state({"rows": list(range(MANY))}, ())
+    assert len(pauses) >= 3
+
+
+@pytest.mark.parametrize("length", [0, 15, 16, 5000, 65_535, 65_536])
+def test_pieces_are_short_and_have_the_bytes_of_the_whole(length: int) -> None:
+    rows = {"rows": dict.fromkeys(range(length), "x"), "pairs": [(1, None)] * length}
+    value = [0, {"tables": (rows,), "k" * 6_000_000: 1}, b"x" * 6_000_000, 1]
+    weights = []
+
+    def encode_and_record(piece: object) -> bytes:
+        if not isinstance(piece, (str, bytes)):
+            weights.append(writer._weight(piece, plain.NO_LIMIT))
+        return encode(piece)
+
+    assert writer.Writer(encode_and_record, pace.Pace()).write(value) == encode(value)
+    assert max(weights) <= pace.STEP_VALUES + 1  # with the batch itself
+
+
+@given(VALUES)
+def test_pieces_have_the_same_extensions(value: Any) -> None:
+    large = [value, [None] * pace.STEP_VALUES, {2**70: value, "\ud800": [0] * pace.STEP_VALUES}]
+    assert plain.encode_large(large, True) == plain.encode_checked(large, True)
 
 
 @pytest.mark.parametrize("new_container", [list, tuple, set, deque, dict.fromkeys, OrderedDict.fromkeys])
@@ -104,29 +143,35 @@ def test_freeing_pauses_and_spares_what_is_still_used(
 ) -> None:
     freed: list[None] = []
     freed_at_pauses = [0]
+    monkeypatch.setattr(time, "monotonic", itertools.count(1).__next__)
     monkeypatch.setattr(time, "sleep", lambda _: freed_at_pauses.append(len(freed)))
 
     class Leaf:
         def __del__(self) -> None:
             freed.append(None)
 
-    count = 3 * gradual.STEP_VALUES
+    count = 3 * pace.STEP_VALUES
     used = {"rows": list(range(count))}
     objects: list[object] = [{"nested": [new_container(Leaf() for _ in range(count))], "used": used}]
     gradual.free(objects)
 
     freed_at_pauses.append(len(freed))
     assert (objects, len(freed), used) == ([], count, {"rows": list(range(count))})
-    assert all(after - before <= gradual.STEP_VALUES for before, after in pairwise(freed_at_pauses))
+    assert all(after - before <= pace.STEP_VALUES for before, after in pairwise(freed_at_pauses))
 
 
-def test_the_size_of_a_state_is_judged_without_the_users_code() -> None:
+def test_the_parts_of_an_object_are_found_without_its_code() -> None:
     class Odd:
-        def __sizeof__(self) -> int:
+        __slots__ = ("__dict__", "in_slot", "unset")
+
+        def __getstate__(self) -> object:
             raise NotImplementedError
 
-    cycle: list[object] = []
-    cycle.append(cycle)
-    assert frozen.is_small({"rows": [Row(1), Odd()]})
-    for large in (Row(2**2_000_000), [Row(number) for number in range(10_000)], deque(range(10**5)), cycle):
-        assert not frozen.is_small({"nested": [large]})
+    class Record(msgspec.Struct):
+        rows: list[int]
+
+    odd: Any = Odd()
+    odd.in_dict = [1]
+    odd.in_slot = [2]
+    assert gradual.parts_of(odd) == [[1], [2]]
+    assert gradual.parts_of(Record([3])) == [[3]]

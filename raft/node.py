@@ -172,9 +172,10 @@ class RaftNode[Command = Any, Question = Any, Result = Any, Answer = Any](NodeMe
     def watch(self, question: Question, *, seen: object, timeout: float = 60.0) -> CallFuture[Answer]:
         """Return a future of the query's result, which ends once that result differs from `seen`. Any thread.
 
-        After `timeout` seconds, the future ends with the unchanged result. The result is never older than one
-        that any caller had before this call. A value that lasts only a moment may be skipped. The errors are
-        those of query(): NotAppliedError means that no majority was reached during the whole time."""
+        After `timeout` seconds, the future ends with the unchanged result, which a query has confirmed
+        shortly before. The result is never older than one that any caller had before this call. A value that
+        lasts only a moment may be skipped. The errors are those of query(), also if the confirmation
+        fails."""
         return self._require_adapter().calls.watch(question, seen, timeout)
 
     def add_member(

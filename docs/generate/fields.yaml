@@ -36,6 +36,7 @@ shared:
       snapshot_index: (integer) The index of the last entry in the newest snapshot; 0 without a snapshot
       snapshotting: (boolean) Whether a snapshot is being written
       refusal: (string) Why the other nodes permanently reject this node, and the fix; normally empty
+      advice: (string) What slows down a node with a `machine`, and the fix; normally empty
       last_digest_index: (integer) The last log index at which a majority had the same digest as this node; 0 if none
       disputed: (boolean) Whether this node serves no reads or writes, because another voter's state differs and no majority agrees with its own
       obstacle: >-

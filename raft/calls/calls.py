@@ -151,8 +151,6 @@ class Calls:
         return self._submit(Call([QUERY, self._encode(question, QUESTION)], False, self), timeout_s)
 
     def watch(self, question: object, seen: object, timeout_s: float) -> CallFuture[Any]:
-        return self._submit(Watch(self._encode(question, QUESTION), b"", seen, self), timeout_s)
-    def watch(self, question: object, seen: object, timeout_s: float) -> Future[Any]:
         watch = Watch(self._encode(question, QUESTION), b"", seen, self)
         watch.began_ms = self._clock.monotonic_ms()
         return self._submit(watch, timeout_s)

@@ -8,6 +8,7 @@ import re
 import time
 from collections.abc import Callable
 from dataclasses import dataclass
+from functools import partial
 
 from ..application.replicated import ReplicatedMachine
 from ..core.invariants import InvariantError
@@ -75,10 +76,8 @@ class Digester:
             if frozen.is_small():
                 return ComputedDigest(index, frozen.digest(), time.perf_counter() - began)
             shared_memory = mmap.mmap(-1, mmap.PAGESIZE)
-            if frozen.is_copy:  # the job waits while the copy is made, and so do the node's calls
-                self.child = ThreadJob(lambda: _compute_digest(frozen, shared_memory, time.perf_counter))
-            else:
-                self.child = self._fork(lambda: _compute_digest(frozen, shared_memory, time.thread_time))
+            compute = partial(_compute_digest, frozen, shared_memory)
+            self.child = ThreadJob(compute) if frozen.is_copy else self._fork(compute)
         except NoSnapshotError as error:
             log.warning("no digest of the state at %d: %s", index, error)
             return None
@@ -141,16 +140,15 @@ class Digester:
             child.cancel()
 
 
-def _compute_digest(
-    machine: ReplicatedMachine, shared_memory: mmap.mmap, timer: Callable[[], float]
-) -> bytes:
+def _compute_digest(machine: ReplicatedMachine, shared_memory: mmap.mmap) -> bytes:
     """Return a job's result: a status, the cost in microseconds, and the digest or the error's text."""
-    began = timer()
+    began_s = time.perf_counter()
     bytes_hash = machine.bytes_hash()
-    shared_memory.write(b"%d %b" % ((timer() - began) * 1e6, bytes_hash.encode()))
+    pause_s = time.perf_counter() - began_s if machine.is_copy else 0.0  # calls have waited for the copy too
+    shared_memory.write(b"%d %b" % ((time.thread_time() + pause_s) * 1e6, bytes_hash.encode()))
     try:
         digest = machine.digest()
     except InvariantError as error:
         # The text is cut, because a child's result may have at most 2000 bytes (raft/worker/child.py).
         return b"%b 0 %b" % (_FAILED, str(error).encode()[:1000])
-    return b"%b %d %b" % (_SUCCEEDED, (timer() - began) * 1e6, digest.encode())
+    return b"%b %d %b" % (_SUCCEEDED, (time.thread_time() + pause_s) * 1e6, digest.encode())

@@ -20,13 +20,13 @@ from collections import Counter
 from collections.abc import Iterator
 from concurrent.futures import Future
 from contextlib import ExitStack, contextmanager, suppress
-from copy import copy
 from dataclasses import dataclass
 from decimal import Decimal
 from functools import cache
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
+from unittest.mock import patch
 
 import msgspec
 
@@ -69,6 +69,7 @@ from super_node.raft.values.replies import (
     encode_lost_result,
     encode_reply,
 )
+from super_node.raft.worker import jobs
 from super_node.raft.worker.child import ChildResult, Outcome
 from super_node.raft.worker.housekeeping import HOUSEKEEPING_MS
 from super_node.raft.worker.startup import servers_of
@@ -213,12 +214,10 @@ class Connection:
             self._requests[message.request_id] -= 1
 
 
-def _write_without_a_child(machine: ReplicatedMachine, store: SnapshotStore, configuration: bytes) -> Any:
-    """Stand in for take_snapshot, because a child would write to its own copy of the MemoryDisk."""
-    writer = copy(store).writer(machine.applied_index, machine.applied_term, configuration)
-    for chunk in machine.dump():
-        writer.write(chunk)
-    writer.commit()
+def _write_at_once(machine: ReplicatedMachine, store: SnapshotStore, configuration: bytes) -> Any:
+    """Stand in for take_snapshot, so that an input always has the same effect."""
+    with patch.object(jobs, "MAX_SLEEP_S", 0):
+        jobs.write_snapshot(machine, store.for_job(), configuration)
     outcome = Outcome(ChildResult.DONE, "", 0.0)
     return SimpleNamespace(poll=lambda: outcome, cancel=lambda: outcome)
 
@@ -242,7 +241,7 @@ class Node:
         stack.callback(storage.close)
         self._loop = build_loop(node, storage, FakeNetwork([]), Configuration((1,), servers=servers))
         stack.callback(self._loop.parts.close)
-        self._loop.parts.snapshots.fork = _write_without_a_child
+        self._loop.parts.snapshots.fork = _write_at_once
 
         self._adapter: Any = self._loop.application
         self._poller = Poller()

@@ -8,11 +8,24 @@ from typing import Any
 
 from super_node.raft import RaftClient, RaftNode, Settings, StateMachine, load_settings
 from super_node.raft.node import own_process
+from super_node.raft.worker.clock import SystemClock
 from tests.support.loop import loop_of
 from tests.support.ports import free_ports
 from tests.support.waiting import eventually
 
 PATIENT_S = 60.0  # a timeout that a busy machine does not reach
+
+
+class SkippingClock(SystemClock):
+    """The real time, plus what a test has skipped."""
+
+    skipped_ms = 0.0
+
+    def monotonic_ms(self) -> float:
+        return super().monotonic_ms() + self.skipped_ms
+
+    def wall_ms(self) -> int:
+        return super().wall_ms() + int(self.skipped_ms)
 
 
 class Notes(StateMachine):

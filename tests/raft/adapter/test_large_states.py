@@ -2,8 +2,11 @@
 
 from __future__ import annotations
 
+import gc
+import inspect
 import os
 import signal
+import threading
 import time
 from collections.abc import Callable
 from pathlib import Path
@@ -12,18 +15,14 @@ from typing import Any
 import pytest
 
 from super_node.raft import NotAppliedError, RaftNode, StorageError
-from super_node.raft.machine.frozen import FrozenMachine
 from super_node.raft.machine import machine as machine_module
 from super_node.raft.machine import restore_check
-from super_node.raft.values.pace import STEP_VALUES
-from super_node.raft.values.codec import Codec
+from super_node.raft.machine.frozen import FrozenMachine
 from super_node.raft.system.tasks import let_others_run
-from tests.raft.adapter.support import wait_for_snapshot
-import gc
-import threading
-import inspect
 from super_node.raft.values import plain_state
-from tests.raft.adapter.support import PATIENT_S, Nodes, Notes, notes_with, read, write
+from super_node.raft.values.codec import Codec
+from super_node.raft.values.pace import STEP_VALUES
+from tests.raft.adapter.support import PATIENT_S, Nodes, Notes, notes_with, read, wait_for_snapshot, write
 from tests.support.loop import loop_of
 from tests.support.waiting import eventually
 
@@ -31,6 +30,11 @@ pytestmark = pytest.mark.slow
 
 LARGE = [0] * STEP_VALUES
 BOTH_WAYS = pytest.mark.parametrize("may_fork", [False, True], ids=["embedded", "served"])
+
+
+@pytest.fixture(autouse=True)
+def frequent_digests(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("super_node.raft.worker.digests.COST_FACTOR", 1)  # also on a busy machine
 
 
 def write_until_snapshot(node: RaftNode) -> None:
@@ -55,7 +59,9 @@ def leave_behind(nodes: Nodes) -> int:
     return absent.node_id
 
 
-def test_a_served_nodes_process_never_encodes_a_large_state(nodes: Nodes, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_served_nodes_process_never_encodes_a_large_state(
+    nodes: Nodes, monkeypatch: pytest.MonkeyPatch
+) -> None:
     sizes = []  # a child appends to its own copy
 
     def encode(state: object, name: str, original: Any = plain_state.encode, **how: bool) -> bytes:
@@ -98,7 +104,11 @@ def use_in_every_way(nodes: Nodes) -> None:
 @BOTH_WAYS
 @pytest.mark.parametrize("odd_state", ["the same bytes", "another order", "another value"])
 def test_large_states_are_compared_by_their_bytes_and_then_by_their_digests(
-    nodes: Nodes, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture, odd_state: str, may_fork: bool
+    nodes: Nodes,
+    monkeypatch: pytest.MonkeyPatch,
+    caplog: pytest.LogCaptureFixture,
+    odd_state: str,
+    may_fork: bool,
 ) -> None:
     def with_pairs(pairs: dict[str, int]) -> Notes:
         return notes_with(snapshot=lambda: [LARGE, pairs], restore=lambda _state: None)
@@ -168,7 +178,7 @@ def test_an_incomplete_restore_fails_the_start(
         fork = fork_and_kill if child == "is killed" else fail_to_fork
         monkeypatch.setattr(os, "fork", fork)
     with pytest.raises(StorageError, match="returns another state"):
-        nodes.start_alone(notes_with(restore=lambda _state: None, snapshot=lambda: [LARGE]))
+        nodes.start_alone(notes_with(restore=lambda _state: None, snapshot=lambda: [LARGE, "other"]))
     assert read(nodes.start_alone())[0] == LARGE
 
 

@@ -11,8 +11,7 @@ from typing import Any, Self
 import pytest
 
 from super_node.raft import CommandError, NotAppliedError, RaftClient, RaftNode, ResultLostError, StateMachine
-from super_node.raft.worker.clock import SystemClock
-from tests.raft.adapter.support import PATIENT_S, Nodes, Notes, read, wait_for_snapshot, write
+from tests.raft.adapter.support import PATIENT_S, Nodes, Notes, SkippingClock, read, wait_for_snapshot, write
 from tests.support.waiting import eventually
 
 
@@ -175,15 +174,6 @@ def test_a_restart_keeps_types_shared_objects_and_log_time(nodes: Nodes, snapsho
 
 
 def test_a_slow_start_does_not_move_log_time_ahead(nodes: Nodes) -> None:
-    class SkippingClock(SystemClock):
-        skipped_ms = 0
-
-        def monotonic_ms(self) -> float:
-            return super().monotonic_ms() + self.skipped_ms
-
-        def wall_ms(self) -> int:
-            return super().wall_ms() + self.skipped_ms
-
     class SlowBank(Bank):
         def snapshot(self) -> Books:  # start() calls it where it would otherwise call restore()
             clock.skipped_ms = 30_000

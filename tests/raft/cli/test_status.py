@@ -140,6 +140,7 @@ def test_a_node_that_has_not_applied_its_log_has_no_pending_upgrade(nodes: Nodes
         ("disputed", {"disputed": True}, {}),
         ("founding", {"missing_founders": (2,)}, {}),
         ("outdated", {"outdated": (2,)}, {}),
+        ("large_state", {"advice": "use `super-raft serve`"}, {}),
         ("upgrade_pending", {}, {"is_ahead": True}),
     ],
 )

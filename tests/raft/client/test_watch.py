@@ -7,10 +7,11 @@ from typing import Any
 import pytest
 
 from super_node.raft import CommandError, NotAppliedError, RaftClient, RaftNode, StateMachine
+from super_node.raft.application.request import NEVER
 from super_node.raft.calls.channel import Channel
 from super_node.raft.node import report_of
-from super_node.raft.worker.clock import SystemClock
-from tests.raft.adapter.support import PATIENT_S, Nodes, write
+from super_node.raft.worker.steps import STEP_MS
+from tests.raft.adapter.support import PATIENT_S, Nodes, SkippingClock, write
 from tests.support.loop import loop_of
 from tests.support.waiting import eventually
 
@@ -85,13 +86,62 @@ def test_an_error_of_the_query_ends_the_watch(nodes: Nodes, caller: Caller) -> N
         watch.result()
 
 
-def test_one_query_serves_all_watches_of_a_question(nodes: Nodes, caller: Caller, machine: Values) -> None:
-    watches = [caller.watch("a", seen=0) for _ in range(200)]
+@pytest.mark.parametrize("through", ["node", "client"])
+def test_one_slow_query_serves_all_watches_of_a_question(nodes: Nodes, through: str) -> None:
+    class SlowValues(Values):
+        def query(self, question: Any) -> Any:
+            clock.skipped_ms += STEP_MS + 5
+            return super().query(question)
+
+    clock = SkippingClock()
+    machine = SlowValues()
+    node = nodes.start_alone(machine, clock=clock)
+    caller = node if through == "node" else nodes.client()
+    write(caller, {})
+
+    watches = [caller.watch("a", seen=0, timeout=3600) for _ in range(200)]
     waiting(nodes, 200)
+    assert machine.questions < 10
     questions = machine.questions
     write(caller, {"a": 1})
-    assert {watch.result() for watch in watches} == {1}
-    assert machine.questions - questions < 20
+    assert {watch.result(PATIENT_S) for watch in watches} == {1}
+    assert machine.questions - questions < 5
+
+
+@pytest.mark.parametrize("value", [0, 1])
+def test_a_watch_looks_again_before_its_timeout(
+    nodes: Nodes, machine: Values, monkeypatch: pytest.MonkeyPatch, value: int
+) -> None:
+    monkeypatch.setattr("super_node.raft.calls.calls.LAST_LOOK_MS", 1000_000)
+    clock = SkippingClock()
+    node = nodes.start_alone(machine, clock=clock)
+    write(node, {})
+    watch = node.watch("a", seen=0, timeout=2000)
+    waiting(nodes, 1)
+    loop_of(node).application._watches._pause_until = NEVER  # as behind thousands of slow questions
+    write(node, {"a": value})
+
+    questions = machine.questions
+    clock.skipped_ms += 1000_000
+    eventually(lambda: machine.questions > questions, "the last look")
+    if value == 0:
+        waiting(nodes, 1)
+        clock.skipped_ms += 1000_000
+    assert watch.result(PATIENT_S) == value
+
+
+@pytest.mark.slow
+def test_a_watch_that_has_lost_its_majority_does_not_end_with_the_old_value(nodes: Nodes) -> None:
+    nodes.size = 2
+    clock = SkippingClock()
+    node = nodes.start(1, Values(), clock=clock)
+    nodes.start(2, Values())
+    watch = node.watch("a", seen=0, timeout=3600)
+    waiting(nodes, 1)
+
+    nodes.stop(2)
+    clock.skipped_ms += 3600_000
+    assert isinstance(watch.exception(PATIENT_S), NotAppliedError)
 
 
 def test_an_idle_watch_costs_no_entry_query_or_message(
@@ -137,12 +187,6 @@ def test_watches_survive_the_leader(nodes: Nodes) -> None:
 
 
 def test_a_slow_callback_does_not_delay_later_watches(nodes: Nodes, machine: Values) -> None:
-    class SkippingClock(SystemClock):
-        skipped_ms = 0
-
-        def monotonic_ms(self) -> float:
-            return super().monotonic_ms() + self.skipped_ms
-
     clock = SkippingClock()
     node = nodes.start_alone(machine, clock=clock)
     first = node.watch("a", seen=0, timeout=PATIENT_S)

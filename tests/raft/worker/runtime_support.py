@@ -42,7 +42,7 @@ from super_node.raft.settings import (
 from super_node.raft.storage.node_storage import NodeStorage
 from super_node.raft.version import FIRST_RULES
 from super_node.raft.worker.access import NodeAccess
-from super_node.raft.worker.child import take_snapshot
+from super_node.raft.worker.jobs import take_snapshot
 from super_node.raft.worker.snapshots import Fork
 from super_node.raft.worker.startup import servers_of
 from tests.raft.tiny import TinyApplication, TinyRequest

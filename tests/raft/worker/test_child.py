@@ -17,7 +17,8 @@ import pytest
 
 from super_node.raft.storage.disk import Disk
 from super_node.raft.storage.snapshots import SnapshotStore
-from super_node.raft.worker.child import Child, ChildResult, Outcome, fork_result, take_snapshot
+from super_node.raft.worker.child import Child, ChildResult, Outcome, fork_result
+from super_node.raft.worker.jobs import take_snapshot
 from tests.raft.tiny import TinyMachine
 from tests.support.waiting import eventually
 

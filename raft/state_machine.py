@@ -87,7 +87,7 @@ class StateMachine[Command = Any, Question = Any, State = Any](ABC):
 
     @abstractmethod
     def snapshot(self) -> State:
-        """Return the whole state. It need not be a copy, because no command runs until it is encoded or forked.
+        """Return the whole state. It need not be a copy, because no command changes what is being encoded.
 
         A mutable object that the state contains in several places is one object again in restore()."""
 

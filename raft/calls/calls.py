@@ -109,12 +109,10 @@ class Calls:
         self._clock = clock
         self._queue = submit
         self._wakeups = Wakeups(wake)
-        self._is_local = is_local  # questions stay in this process
-        self._pending: dict[Call, CallFuture[Any]] = {}
         self._is_local = is_local  # this is a node: questions stay in its process, and its worker ends calls
         # The replies that a node has yet to decode, by command. A write's result waits for no watch.
         self._decoding = {name: Steps(clock) for name in (APPLY, QUERY, WATCH)}
-        self._pending: dict[Call, CallFuture] = {}
+        self._pending: dict[Call, CallFuture[Any]] = {}
         self._pid = 0  # the id of the process that executes the calls; 0 until open()
         self._closed_because = ""
 
@@ -284,7 +282,7 @@ class Calls:
         waiting.own_deadline = ends_ms if watch.is_last_look or now >= last_look_ms else last_look_ms
         self._begin(waiting, future)
 
-    def _end_waiting(self, waiting: Watch, future: CallFuture) -> None:
+    def _end_waiting(self, waiting: Watch, future: CallFuture[Any]) -> None:
         """Take the last look at the deadline of a waiting watch, or after that look, end the watch."""
         if waiting.own_deadline == waiting.ends_ms:
             future.set_result(waiting.seen)

@@ -39,7 +39,6 @@ from ..values.replies import (
 )
 from ..values.typed import UnreadableError
 from ..worker.clock import Clock, SystemClock
-from ..worker.forwarded import MAX_REPLY_BYTES
 from ..worker.steps import Steps, Work
 from . import frozen
 from .restore_check import check_restore

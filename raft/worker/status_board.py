@@ -28,6 +28,7 @@ from .snapshots import Snapshots
 
 _logger = logging.getLogger(__name__)
 
+MAX_BUSY_MS = 2500.0  # of long work, for a node that is ready: half of a call's default timeout
 STRANDED_TIMEOUTS = 5  # after this many election timeouts, the lack of a leader is no ordinary election
 
 
@@ -77,6 +78,7 @@ class StatusBoard:
         self._leader: int | None = None  # the last known leader
         self._logged_founders: tuple[int, ...] = ()  # the missing founders in the latest warning
         self._stranded_ms = core.state.now  # since when _is_stranded() holds; NEVER once that is logged
+        self._free_ms = core.state.now  # when the machine was last seen without long work
         self._members: tuple[Configuration, tuple[Member, ...]] | None = None  # the cache of _members_of
         self.leader_commit = 0  # the highest commit index that a leader has sent to this node
         self.current: NodeStatus = status_before_start(settings, core.state.node_id, run_id)
@@ -199,7 +201,10 @@ class StatusBoard:
 
     def _is_behind(self) -> bool:
         """Return whether this node must catch up before it serves calls."""
-        if self._snapshot_receiver.incoming is not None or not self._machine.is_verified:
+        if not self._machine.is_busy:
+            self._free_ms = self._state.now
+        has_been_busy = self._state.now - self._free_ms > MAX_BUSY_MS
+        if self._snapshot_receiver.incoming is not None or has_been_busy:
             return True
         if self._requests.behind or self._requests.is_below_floor or not self._requests.is_member():
             return True

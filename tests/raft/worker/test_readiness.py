@@ -75,9 +75,13 @@ def test_a_follower_that_lacks_much_of_the_log() -> None:
     assert not obstacle_of(bench)
 
 
-def test_a_state_that_is_not_verified_yet() -> None:
+def test_a_machine_that_stays_busy() -> None:
     bench = following()
-    bench.machine.is_verified = False
+    bench.machine.is_busy = True
+    bench.node.publish_status()
+    assert not obstacle_of(bench)
+
+    bench.loop.parts.board._free_ms -= MAX_BUSY_MS + 1
     bench.node.publish_status()
     assert obstacle_of(bench) == Obstacle.BEHIND
 

@@ -14,6 +14,7 @@ from super_node.raft.worker.disk_trouble import HANG_MS
 from super_node.raft.worker.housekeeping import MAX_WAIT_MS
 from super_node.raft.worker.loop import BLOCKED_MS
 from super_node.raft.worker.pings import MISSED_PINGS
+from super_node.raft.worker.status_board import MAX_BUSY_MS
 from tests.raft.worker.runtime_support import TIMEOUT_MAX, TIMEOUT_MIN, Bench
 from tests.raft.worker.test_stalled_disk import SET, stall
 

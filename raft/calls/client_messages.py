@@ -74,7 +74,7 @@ class View(msgspec.Struct, frozen=True, array_like=True, tag="v"):
     leads_term: int  # the term in which the node is the leader, or 0 if it is not
     members: tuple[Server, ...]
     cluster_id: str = ""  # known to be committed; a node sets either term only together with it
-    # For a Raft follower that is in contact with its leader and relays writes: that leader's term.
+    # For a Raft follower that can serve reads and relay writes now: the term of its leader.
     follows_term: int = 0
 
 

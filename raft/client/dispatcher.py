@@ -8,7 +8,8 @@ page. raft/worker/forwarding.py does the same for a Raft follower.
 
 The *route* is the node that gets the calls. That is the leader, unless it is unreachable or *silent*: it owes
 a reply, and has sent nothing for SILENT_MS. A Raft follower that is in contact with the leader then takes its
-place. A node is silent only until it sends something, and it owes a reply, so the calls return by themselves.
+place. A node stays silent until it sends a reply that it owes. Its other messages do not count, because a
+connection may work in only one direction.
 
 A query or a watch changes nothing, so it is simply sent to each new route. A change of the members has no
 session, so it is sent again only after a refusal. It therefore waits until the route shows that it is alive.
@@ -57,7 +58,7 @@ from ..worker.requests import LAST_RETRY_MS, RETRY_MS
 from ..worker.writes import MAX_ENTRY_COMMANDS
 
 SILENT_MS = 1000.0
-ALIVE_MS: Final = 100.0  # a node that has sent something this recently gets a change of the members at once
+ALIVE_MS: Final = 100.0  # a node that has replied this recently gets a change of the members at once
 
 _NO_VIEW: Final = View(0, ())
 _INVALID_REPLY: Final = Unavailable("CLUSTERDOWN the reply is invalid: run one release on nodes and clients")
@@ -76,6 +77,7 @@ class _Node:
         self.owed: set[int] = set()  # the request ids without a reply, except those of waiting watches
         self.owes_since_ms = 0.0  # since when `owed` is not empty
         self.heard_ms = 0.0  # when its latest bytes have arrived
+        self.replied_ms = 0.0  # when it has last replied to the handshake, or to a request in `owed`
         self.is_silent = False
         self.probe_id = 0  # the request id of the latest probe
 
@@ -167,21 +169,18 @@ class Dispatcher:
 
     def heard(self, node_id: int, now: float) -> None:
         """Note that bytes have arrived from a node. On a slow link, one message may take long."""
-        node = self._nodes[node_id]
-        node.heard_ms = now
-        if node.is_silent:
-            node.is_silent = False
-            self._choose_route()
+        self._nodes[node_id].heard_ms = now
 
     def receive(self, node_id: int, message: ServerMessage, now: float) -> None:
         """Handle a node's message. Raise ProtocolViolation if no correct node sends it."""
-        self.heard(node_id, now)
         node = self._nodes[node_id]
+        node.heard_ms = now
         if isinstance(message, Lease):
             if not 0 <= message.number < 2**63:
                 raise ProtocolViolation(f"a session that begins at the number {message.number}")
             node.session = message.session
             node.number = message.number
+            node.replied_ms = now
         elif isinstance(message, View):
             self._on_view(node, message)
         else:
@@ -253,7 +252,7 @@ class Dispatcher:
     def _send_ask(self, route: _Node, call: Call, now: float) -> None:
         if call.done or call in route.asked_calls:
             return
-        if call.writes and now - route.heard_ms > ALIVE_MS:
+        if call.writes and now - route.replied_ms > ALIVE_MS:
             self._probe(route, now)
             self._hold(call, now)
             return
@@ -268,7 +267,7 @@ class Dispatcher:
         self._send(route.node_id, Ask(self._last_request_id, command, _timeout_ms([call], now)))
 
     def _probe(self, route: _Node, now: float) -> None:
-        """Have the node send something. It replies to REPORT at once, even without a majority."""
+        """Test the connection. A node replies to REPORT at once, even without a majority."""
         if route.probe_id not in route.owed:
             self._last_request_id += 1
             route.probe_id = self._last_request_id
@@ -316,7 +315,13 @@ class Dispatcher:
     # --- replies --------------------------------------------------------------------------------------
 
     def _on_reply(self, node: _Node, message: Reply | Refusal, now: float) -> None:
-        node.owed.discard(message.request_id)
+        if message.request_id in node.owed:
+            node.owed.remove(message.request_id)
+            node.replied_ms = now
+            if node.is_silent:
+                node.is_silent = False
+                self._choose_route()
+
         batch = self._batch
         if batch is not None and batch.awaited.get(node.node_id) == message.request_id:
             if isinstance(message, Reply):

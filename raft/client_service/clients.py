@@ -183,10 +183,10 @@ class ClientService:
         self._leases.take_back(client.lease, free_ms)
 
     def publish_view(self) -> None:
-        """Send all clients a new View if the leader, the contact with it or the members have changed."""
+        """Send all clients a new View if the leadership, the ability to serve or the members have changed."""
         raft = self._raft
         leads_term = raft.term if raft.leads and raft.cluster_id else 0
-        follows_term = raft.term if raft.follows and raft.cluster_id else 0
+        follows_term = raft.term if self._can_stand_in() and raft.cluster_id else 0
         has_same_terms = leads_term == self._view.leads_term and follows_term == self._view.follows_term
         if has_same_terms and raft.configuration is self._viewed_configuration:
             return
@@ -195,6 +195,14 @@ class ClientService:
         self._view = View(leads_term, raft.configuration.servers, raft.cluster_id, follows_term)
         for client in self.clients:
             client.link.send(self._view)
+
+    def _can_stand_in(self) -> bool:
+        """Return whether this node is a Raft follower that can serve reads and relay writes."""
+        raft = self._raft
+        leader_id = raft.leader_id
+        if leader_id is None or raft.leads:
+            return False
+        return raft.is_connected(leader_id) and not raft.published.obstacle and not raft.is_disputed
 
     # --- messages -------------------------------------------------------------------------------------
 

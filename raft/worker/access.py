@@ -53,15 +53,6 @@ class NodeAccess:
         return self._loop.core.state.role is Role.LEADER
 
     @property
-    def follows(self) -> bool:
-        """Whether another node leads, has recently sent a message, and has a connection from this node."""
-        state = self._loop.core.state
-        leader_id = state.leader_id
-        if leader_id is None or leader_id == self.node_id:
-            return False
-        return state.leader_is_alive() and self.is_connected(leader_id)
-
-    @property
     def commit_index(self) -> int:
         return self._loop.core.state.commit_index
 

@@ -93,6 +93,10 @@ def test_a_batch_passes_silent_nodes_with_one_number_and_the_calls_return_to_the
     client.reply(3, copies[2], 1)
     assert future.result(0) == 1
 
+    client.receive(1, LEADS)  # the leader's own messages may still arrive
+    client.calls.query(None, TIMEOUT_S)
+    client.reply(3, client.sent_to(3), 1)
+
     client.reply(1, copies[0], 1)
     client.calls.query(None, TIMEOUT_S)
     client.sent_to(1)

@@ -7,6 +7,7 @@ so the nodes lend its sessions again.
 from __future__ import annotations
 
 import random
+from collections.abc import Callable
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
@@ -43,10 +44,11 @@ class _Handle(RaftClient):
     """The public methods, without the thread."""
 
     def __init__(self, calls: Calls) -> None:
+        self._connections = None
         self._simulated_calls = calls
 
-    def _calls(self) -> Calls:
-        return self._simulated_calls
+    def _call(self, method: Callable[..., Any], *arguments: object) -> Any:
+        return method(self._simulated_calls, *arguments)
 
 
 class SimulatedClient:

@@ -224,6 +224,11 @@ class Machine(ReplicatedMachine):
             self._actor = UNNAMED
 
     @property
+    def rows(self) -> int:
+        """The number of keys plus the number of followers (scored services). Any thread may read it."""
+        return len(self.kv.values) + len(self.ledger.followers.in_order)
+
+    @property
     def at_ms(self) -> int:
         """The log time, which is the latest applied timestamp, in ms since the epoch."""
         return self.kv.at_ms

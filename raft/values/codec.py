@@ -99,7 +99,7 @@ class Codec:
         data = [self._types.flatten(result, "result", max_bytes=max_bytes, is_quick=is_quick)]
         encoded = plain.encode(data[0], "result", max_bytes, is_local=is_local, is_quick=is_quick)
         if len(encoded) > _ONE_STEP_BYTES:
-            gradual.free(data)
+            gradual.free_in_background(data)
         return encoded
 
     def decode(self, data: bytes, *, is_quick: bool = False) -> Any:
@@ -166,7 +166,7 @@ class Codec:
         data = [self._types.flatten(state, "snapshot()", keeps_shared=True, is_quick=is_quick)]
         encoded = plain_state.encode(data[0], "snapshot()", is_quick=is_quick)
         if len(encoded) > _ONE_STEP_BYTES:
-            gradual.free(data)
+            gradual.free_in_background(data)
         return encoded
 
     def rebuild_state(self, parts: list[Any], only: Schema | None = None) -> Any:

@@ -4,15 +4,19 @@ A full collection pauses all threads, for a time that grows with the state. A lo
 So Python's own full collections become very rare, and a timer runs them instead:
 
 - once a minute, as long as they are short;
-- otherwise only when the number of the process' objects has doubled, which bounds the cyclic garbage.
+- whenever the number of the process' objects has grown by half.
 
-Every collection skips the state that the node has loaded at its start.
+Collections skip *frozen* objects: the state that the node has loaded at its start, and the survivors of a
+long collection, if they have added a third since the last freeze. A cycle among frozen objects is never
+freed. But each freeze requires that many live objects, so the frozen objects number at most four times the
+largest state. A state without cycles loses nothing.
 """
 
 from __future__ import annotations
 
 import gc
 import logging
+import math
 import sys
 import time
 
@@ -21,6 +25,8 @@ log = logging.getLogger(__name__)
 THRESHOLDS = (10_000, 5, 5_000)  # a full collection after 300 million new objects
 INTERVAL_S = 60.0
 SHORT_S = 0.05  # of CPU time
+COLLECT_AT_GROWTH = 3 / 2
+FREEZE_AT_GROWTH = 4 / 3
 
 
 def postpone_full_collections() -> None:
@@ -33,25 +39,35 @@ class Collector:
 
     def __init__(self) -> None:
         gc.freeze()
-        self._fewest_blocks = sys.getallocatedblocks()  # since the last collection
+        # The lowest number of objects since the last freeze, and since the last collection.
+        self._frozen = self._collected = _count_objects()
         self._due_s = time.monotonic() + INTERVAL_S
-        self._was_short = True
 
     def collect_if_due(self) -> None:
         """Run a full collection if one is due. Call it about once a second."""
-        blocks = sys.getallocatedblocks()  # unlike gc.get_objects(), this visits no object
-        self._fewest_blocks = min(self._fewest_blocks, blocks)
-        has_doubled = blocks > 2 * self._fewest_blocks
-        if has_doubled or (self._was_short and time.monotonic() >= self._due_s):
+        objects = _count_objects()
+        self._frozen = min(self._frozen, objects)
+        self._collected = min(self._collected, objects)
+        if objects > COLLECT_AT_GROWTH * self._collected or time.monotonic() >= self._due_s:
             self._collect()
 
     def _collect(self) -> None:
         began_s = time.thread_time()
         gc.collect()
         took_s = time.thread_time() - began_s
-
-        self._fewest_blocks = sys.getallocatedblocks()
+        self._collected = _count_objects()
         self._due_s = time.monotonic() + INTERVAL_S
-        self._was_short = took_s <= SHORT_S
-        if not self._was_short:
-            log.info("a full garbage collection has paused the node for %.0f ms", 1000 * took_s)
+        if took_s <= SHORT_S:
+            return
+
+        log.info("a full garbage collection has paused the node for %.0f ms", 1000 * took_s)
+        if self._collected > FREEZE_AT_GROWTH * self._frozen:
+            gc.freeze()
+            self._frozen = self._collected
+        else:
+            self._due_s = math.inf  # the next collection would be long too
+
+
+def _count_objects() -> int:
+    """Return about the number of the process' objects. Unlike gc.get_objects(), this visits none of them."""
+    return sys.getallocatedblocks()

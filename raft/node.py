@@ -58,7 +58,8 @@ from .core.state import Role
 from .life_cycle.opening import check_arguments, check_may_take_part, open_node
 from .life_cycle.states import LifeCycle
 from .peers.messages import PeerMessage, Ping
-from .settings import Member, Settings, load_settings
+from .settings import Member, Settings
+from .settings.loading import given_or_default
 from .settings.paths import check_data_dir, with_absolute_paths
 from .state_machine import Machine
 from .status import NodeState, NodeStatus, status_before_start, without_leader
@@ -115,8 +116,8 @@ class RaftNode[Command = Any, Question = Any, Result = Any, Answer = Any](NodeMe
         on_leadership: Callable[[bool], object] | None = None,
         application: Callable[[NodeAccess], Application] | None = None,
     ) -> None:
-        check_arguments(node_id, settings, machine, on_leadership, application)
-        loaded = settings if settings is not None else load_settings("config.yaml")
+        check_arguments(node_id, machine, on_leadership, application)
+        loaded = given_or_default(settings)
         self.member: Member = loaded.member(node_id)
         check_data_dir(loaded, node_id)
         self.settings = with_absolute_paths(loaded)

@@ -58,6 +58,11 @@ class ReplicatedMachine:
         raise NotImplementedError
 
     @property
+    def is_below_floor(self) -> bool:
+        """Whether the rules in force are older than any under which this node serves clients."""
+        return self.rules < self.oldest_rules
+
+    @property
     def rows(self) -> int:
         """The number of items in the state. The more items, the less often the node takes a snapshot."""
         return 0

@@ -8,7 +8,7 @@ from typing import Final, Protocol
 
 import msgspec
 
-from ..peers.frames import FrameDecoder, FrameType, MessageError, encode_frame
+from ..peers.frames import FrameDecoder, FrameType, encode_frame
 from ..system.forks import no_fork
 from ..system.sockets import Buffer, Stream, receive_bytes, send_waiting
 
@@ -58,15 +58,7 @@ class Channel:
             data = receive_bytes(self._sock, buffer, 0)
         except BlockingIOError:
             return []
-        if not data:
-            raise ConnectionError("the connection was closed")
-
-        payloads = []
-        for frame_type, payload in self._decoder.feed(data):
-            if frame_type is not FrameType.MESSAGE:
-                raise MessageError(f"a {frame_type.name} frame after the handshake")
-            payloads.append(payload)
-        return payloads
+        return self._decoder.messages_in(data)
 
     def send(self, message: object) -> int:
         """Queue a message for flush(), and return its size."""

@@ -13,9 +13,9 @@ from ..settings import ClusterSettings, Settings, load_settings
 from ..settings.conflicts import check_cluster
 from ..settings.keys import RaftMember
 from ..state_machine import IndeterminateError, NotAppliedError
-from ..text.formatting import capitalized
+from ..text.formatting import capitalized, shown_address
 from .options import Address, add_config, add_json, add_timeout, parse_address, parse_node_id
-from .output import CommandFailedError, command_line, print_json, print_table, shown_address
+from .output import CommandFailedError, command_line, print_json, print_table
 from .survey import Survey, survey_cluster
 
 TIMEOUT_S = 10.0
@@ -92,7 +92,7 @@ def _list(survey: Survey, options: argparse.Namespace) -> None:
 
     members = []
     for member in status.members:
-        address = shown_address(member.host, member.raft_port)
+        address = shown_address((member.host, member.raft_port))
         members.append(
             MemberRow(member.id, address, member.id in status.voters, member.id == survey.leader_id())
         )

@@ -9,8 +9,8 @@ import re
 from pathlib import Path
 from typing import NamedTuple
 
-MAX_NODE_ID = 2**31 - 1
-MAX_PORT = 65_535
+from ..settings.keys import MAX_NODE_ID, MAX_PORT
+
 MAX_TIMEOUT_S = 86_400
 
 

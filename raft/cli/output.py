@@ -37,11 +37,6 @@ def print_table(rows: Sequence[Sequence[object]]) -> None:
         print("  ".join(map(str.ljust, row, widths, strict=True)).rstrip())
 
 
-def shown_address(host: str, port: int) -> str:
-    """Return HOST:PORT, with an IPv6 address in brackets."""
-    return f"[{host}]:{port}" if ":" in host else f"{host}:{port}"
-
-
 def command_line(options: argparse.Namespace, *arguments: str) -> str:
     """Return what a person types for another command with the same --config, in backticks."""
     return f"`{shlex.join((Settings.program, *arguments, *config_arguments(options.config)))}`"

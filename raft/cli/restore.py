@@ -13,9 +13,9 @@ from ..backup.file import BackupFile
 from ..backup.restore import restore
 from ..settings import ConfigError, Settings, load_settings
 from ..settings.paths import with_absolute_paths
-from ..text.formatting import numbered
+from ..text.formatting import numbered, shown_address
 from .backup import backup_fields, describe_backup
-from .output import ProgressBar, command_line, print_json, print_table, shown_address
+from .output import ProgressBar, command_line, print_json, print_table
 from .survey import ask_nodes
 
 
@@ -50,7 +50,7 @@ def run(options: argparse.Namespace) -> int:
 
     nodes = []
     for server in configuration.servers:
-        address = shown_address(server.host, server.raft_port)
+        address = shown_address((server.host, server.raft_port))
         nodes.append(RestoredNode(server.id, address, str(settings.storage.node_dir(server.id))))
 
     if options.json:

@@ -14,7 +14,7 @@ from ..peers.lineage import supersedes
 from ..settings import Member, Settings
 from ..state_machine import NotAppliedError
 from ..status import NodeStatus
-from .output import shown_address
+from ..text.formatting import shown_address
 
 STEP_S = 2.0  # the limit for each step with a node: connecting, its report, and the confirmation
 TOTAL_S = 5.0  # the limit for all nodes together, which also covers a DNS lookup that hangs
@@ -31,7 +31,7 @@ class Answer:
 
     @property
     def address(self) -> str:
-        return shown_address(self.member.host, self.member.raft_port)
+        return shown_address((self.member.host, self.member.raft_port))
 
     @property
     def cluster_id(self) -> str:

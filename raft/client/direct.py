@@ -5,6 +5,7 @@ from __future__ import annotations
 import socket
 from collections.abc import Iterator
 from contextlib import suppress
+from functools import partial
 from typing import Any, Self
 
 import msgspec
@@ -24,7 +25,7 @@ from ..calls.client_messages import (
     decode_server_message,
 )
 from ..peers.frames import DECODE_ERRORS, FrameDecoder, FrameError
-from ..peers.handshake import Address, HandshakeError, NoTlsError, wrap_outgoing
+from ..peers.handshake import Address, HandshakeError, connect_with_fallback, wrap_outgoing
 from ..security.certificates import Certificates
 from ..settings import Settings
 from ..state_machine import NotAppliedError
@@ -48,12 +49,9 @@ class NodeConnection:
         self._request_id = 0
         certificates = client_certificates(settings)
         try:
-            try:
-                self._sock = self._connect(settings, node_id, address, certificates)
-            except NoTlsError:
-                if not settings.security.tls.migrating:
-                    raise
-                self._sock = self._connect(settings, node_id, address, None)
+            self._sock = connect_with_fallback(
+                partial(self._connect, settings, node_id, address), certificates
+            )
         except (HandshakeError, ValueError) as error:  # ValueError: the host name is invalid
             raise ConnectionError(str(error)) from error
 

@@ -2,14 +2,12 @@
 
 from __future__ import annotations
 
-from ..peers.handshake import CLIENT_PROTOCOL, Hello, Welcome, introduce
+from ..peers.handshake import CERTIFY_CLIENT, CLIENT_PROTOCOL, Hello, Welcome, introduce
 from ..security.certificates import Certificates, files_of
 from ..settings import ConfigError, Settings
 from ..settings.modes import LIBRARY
 from ..settings.paths import beside_config, with_absolute_paths
 from ..system.sockets import Stream
-
-_FIX = "run `super-raft certs client NAME`, and give this process the settings that it prints"
 
 
 def client_certificates(settings: Settings) -> Certificates | None:
@@ -29,7 +27,7 @@ def client_certificates(settings: Settings) -> Certificates | None:
         return Certificates(files, migrating=tls.migrating, fix="issue a new certificate")
     except OSError as error:
         raise ConfigError(
-            "security.tls", f"a client needs a certificate: {error}. To get one, {_FIX}"
+            "security.tls", f"a client needs a certificate: {error}. To get one, {CERTIFY_CLIENT}"
         ) from error
 
 

@@ -14,7 +14,8 @@ from typing import Any, Self
 from ..calls.calls import Calls
 from ..calls.future import CallFuture
 from ..calls.requests import REMOVE, TRANSFER
-from ..settings import Settings, load_settings
+from ..settings import Settings
+from ..settings.loading import given_or_default
 from ..state_machine import Machine, StateMachine
 from ..system.forks import no_fork
 from ..system.hosts import is_uwsgi_parent
@@ -42,8 +43,8 @@ class RaftClient[Command = Any, Question = Any, Result = Any, Answer = Any]:
         settings: Settings | None = None,
         machine: type[Machine[Command, Question, Result, Answer]] | None = None,
     ) -> None:
-        _check_arguments(settings, machine)
-        self._settings = load_settings("config.yaml") if settings is None else settings
+        _check_machine(machine)
+        self._settings = given_or_default(settings)
         self._certificates = client_certificates(self._settings)
         self._codec = Codec(machine)
         self._connections: Connections | None = None
@@ -139,9 +140,7 @@ class RaftClient[Command = Any, Question = Any, Result = Any, Answer = Any]:
             connections.join()
 
 
-def _check_arguments(settings: object, machine: object) -> None:
-    if settings is not None and not isinstance(settings, Settings):
-        raise TypeError(f"settings must be the result of {PACKAGE}.load_settings(), got {settings!r}")
+def _check_machine(machine: object) -> None:
     if isinstance(machine, StateMachine):
         raise TypeError(
             f"a client takes the machine's class, not an instance: machine={type(machine).__name__}"

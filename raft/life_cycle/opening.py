@@ -23,21 +23,16 @@ from ..storage.errors import DivergedError
 from ..storage.identity import Identity
 from ..storage.node_storage import NodeStorage
 from ..system.hosts import is_patched_by_gevent, is_uwsgi_parent
-from ..version import PACKAGE
 from ..worker.loop import Loop
 from ..worker.startup import founding_configuration, servers_of
 
 OnFatal = Callable[[str, BaseException], None]
 
 
-def check_arguments(
-    node_id: object, settings: object, machine: object, on_leadership: object, application: object
-) -> None:
+def check_arguments(node_id: object, machine: object, on_leadership: object, application: object) -> None:
     """Raise TypeError if an argument of RaftNode has the wrong type, is missing or excludes another."""
     if not isinstance(node_id, int):
         raise TypeError(f"node_id must be an int, got {node_id!r}")
-    if settings is not None and not isinstance(settings, Settings):
-        raise TypeError(f"settings must be the result of {PACKAGE}.load_settings(), got {settings!r}")
     if on_leadership is not None and machine is None:
         raise TypeError("on_leadership requires a machine: RaftNode(…, machine=…)")
     if machine is not None and application is not None:
@@ -68,6 +63,7 @@ def open_node(
 
     loop.build(storage, network, founding_configuration(storage.identity))
     opened.callback(loop.parts.close)
+    network.peers.announce_rules(loop.machine.newest_rules)
     if confirmed.is_disputed:
         loop.parts.digests.resume_dispute()
         loop.node.publish_status()

@@ -23,7 +23,7 @@ from ..system.hosts import sleep_in_child
 from ..system.quiet_log import QuietLog
 from ..system.sockets import Stream, new_socket
 from ..version import FIRST_RULES
-from .handshake import Address, HandshakeError, NoTlsError, Welcome, wrap_outgoing
+from .handshake import Address, HandshakeError, Welcome, connect_with_fallback, wrap_outgoing
 
 # The timeout leaves time for only one SYN. TCP would retransmit the SYN after 1 s, and a new dial works just
 # as well.
@@ -177,9 +177,7 @@ class Dialer:
             candidates = socket.getaddrinfo(host, port, type=socket.SOCK_STREAM)
             for number, (family, kind, protocol, _, socket_address) in enumerate(candidates, start=1):
                 try:
-                    return self._connect_with_fallback(
-                        partial(new_socket, family, kind, protocol), socket_address
-                    )
+                    return self._dial_socket(partial(new_socket, family, kind, protocol), socket_address)
                 except OSError:
                     if number == len(candidates):
                         raise
@@ -198,21 +196,10 @@ class Dialer:
             )
         return None
 
-    def _connect_with_fallback(self, open_socket: Callable[[], socket.socket], address: Any) -> Outgoing:
-        """Connect with TLS if this node has certificates.
-
-        If the peer has no TLS yet and the cluster is migrating to TLS, connect again without TLS."""
-        certificates = self._certificates
-        try:
-            return self._connect(open_socket(), address, certificates)
-        except NoTlsError:
-            if certificates is None or not certificates.migrating:
-                raise
-
-        connection = self._connect(open_socket(), address, None)
-        text = "connected without TLS, which security.tls.migrating allows"
-        self._quiet_log.warning("plain", f"node {self.peer_id}", text)
-        return connection
+    def _dial_socket(self, open_socket: Callable[[], socket.socket], address: Any) -> Outgoing:
+        return connect_with_fallback(
+            lambda certificates: self._connect(open_socket(), address, certificates), self._certificates
+        )
 
     def _connect(self, sock: socket.socket, address: Any, certificates: Certificates | None) -> Outgoing:
         """Connect and run the handshake. Raise HandshakeError or OSError. Close the socket on any failure."""
@@ -234,6 +221,9 @@ class Dialer:
                 self._socket = None
 
         _logger.info("node %d: connected (run %s)", self.peer_id, welcome.run_id[:40])
+        if certificates is not self._certificates:
+            text = "connected without TLS, which security.tls.migrating allows"
+            self._quiet_log.warning("plain", f"node {self.peer_id}", text)
         return Outgoing(self, welcome.run_id, stream, welcome.identity, welcome.cluster_id)
 
 

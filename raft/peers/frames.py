@@ -127,6 +127,20 @@ class FrameDecoder:
         """How many bytes of an incomplete frame the decoder holds."""
         return len(self._pending)
 
+    def messages_in(self, data: bytes) -> list[bytes]:
+        """Consume the result of a recv after the handshake, and return the payloads that it completes.
+
+        Raise ConnectionError at the end of the stream, and FrameError or MessageError for invalid bytes."""
+        if not data:
+            raise ConnectionError("closed by the peer")
+
+        payloads = []
+        for frame_type, payload in self.feed(data):
+            if frame_type is not FrameType.MESSAGE:
+                raise MessageError(f"a {frame_type.name} frame after the handshake")
+            payloads.append(payload)
+        return payloads
+
     def feed(self, data: bytes) -> list[tuple[FrameType, bytes]]:
         """Consume the stream's next bytes. Return the type and the payload of each frame that they complete.
 

@@ -29,7 +29,7 @@ from typing import NamedTuple
 
 import msgspec
 
-from ..security.certificates import Certificates, client_name, node_name
+from ..security.certificates import Certificates, holders, node_name
 from ..security.tls import FIRST_BYTE, TlsSocket, reason
 from ..settings.modes import configured_name
 from ..system.sockets import Stream
@@ -56,7 +56,7 @@ _KEEPALIVE = ((socket.TCP_KEEPIDLE, 2), (socket.TCP_KEEPINTVL, 1), (socket.TCP_K
 
 _OWN_CERTIFICATE = "give each node its own certificate"
 _CORRECT_SETTINGS = "correct cluster.name or cluster.nodes in the client's settings"
-_CERTIFY_CLIENT = "run `super-raft certs client NAME`, and give the client the settings that it prints"
+CERTIFY_CLIENT = "run `super-raft certs client NAME`, and give the client the settings that it prints"
 
 Address = tuple[str, int]  # a host and a raft port
 # A term and a log index that a node has confirmed to be on its disk. If the node later has a lower term or a
@@ -160,6 +160,18 @@ def wrap_outgoing(sock: socket.socket, certificates: Certificates | None) -> Str
     return sock if certificates is None else TlsSocket(sock, certificates.current.dial, server=False)
 
 
+def connect_with_fallback[T](
+    connect: Callable[[Certificates | None], T], certificates: Certificates | None
+) -> T:
+    """Return connect(certificates). If the peer has no TLS yet during a migration, connect without TLS."""
+    try:
+        return connect(certificates)
+    except NoTlsError:
+        if certificates is None or not certificates.migrating:
+            raise
+    return connect(None)
+
+
 def wrap_incoming(
     sock: socket.socket, certificates: Certificates | None, deadline_s: float = DEADLINE_S
 ) -> Stream:
@@ -204,12 +216,10 @@ def admit_client(
 
     cluster = configured_name(own.cluster)
     if isinstance(sock, TlsSocket):
-        client_prefix = client_name(cluster, "")
-        node_prefix = node_name(cluster, 0).removesuffix("0")
-        if not any(name.startswith((client_prefix, node_prefix)) for name in sock.names()):
-            raise HandshakeError("certificate", f"the certificate is not for {cluster!r}: {_CERTIFY_CLIENT}")
+        if not any(holder.cluster == cluster for holder in holders(sock.names())):
+            raise HandshakeError("certificate", f"the certificate is not for {cluster!r}: {CERTIFY_CLIENT}")
     elif certificates is not None and not certificates.migrating:
-        raise HandshakeError("plain", f"this cluster requires TLS: {_CERTIFY_CLIENT}")
+        raise HandshakeError("plain", f"this cluster requires TLS: {CERTIFY_CLIENT}")
 
     if (hello.cluster, hello.to_id) != (own.cluster, own.from_id):
         text = (

@@ -10,7 +10,7 @@ from typing import Final
 
 from ..system.sockets import Buffer, receive_bytes, send, send_waiting
 from .dialer import IncomingConnection, Outgoing
-from .frames import FrameDecoder, FrameType, MessageCodec, MessageError
+from .frames import FrameDecoder, MessageCodec, MessageError
 from .messages import PeerMessage
 
 # About this many messages are read from one peer per iteration, so that a flood of small messages from one
@@ -58,14 +58,7 @@ class IncomingLink:
         except BlockingIOError:
             return []
         size = len(data)
-        if size == 0:
-            raise ConnectionError("closed by the peer")
-
-        messages = []
-        for frame_type, payload in self._decoder.feed(data):
-            if frame_type is not FrameType.MESSAGE:
-                raise MessageError(f"a {frame_type.name} frame after the handshake")
-            messages.append(codec.decode(payload))
+        messages = [codec.decode(payload) for payload in self._decoder.messages_in(data)]
 
         if len(messages) > MESSAGES_PER_READ:
             self._read_bytes = max(_MIN_READ_BYTES, size * MESSAGES_PER_READ // len(messages))

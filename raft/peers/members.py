@@ -102,7 +102,7 @@ class Peers:
         self._confirmations = confirmations or Confirmations(own.identity)
         self._dialed_in = dialed_in
         self._mode = mode
-        self._own = replace(own, newest_rules=mode.newest_rules)
+        self._own = own
         self._handover = handover
         self._quiet_log = quiet_log
         self._on_fatal = on_fatal
@@ -136,6 +136,10 @@ class Peers:
         self._statistics: dict[int, PeerStatistics] = {}
         self._next_expiry_s = 0.0
         self._running = False
+
+    def announce_rules(self, newest_rules: int) -> None:
+        """Set the newest rules version that this node's machine supports. Call it before start()."""
+        self._own = replace(self._own, newest_rules=newest_rules)
 
     def start(self, raft_port: int) -> None:
         """Start dialing. Call this before the first handshake. `raft_port` is the port that is bound."""

@@ -97,7 +97,7 @@ class PeerNetwork:
         confirmations   The term and the index that each peer has confirmed. The handshakes use them to detect
                         a disk that was restored to an older state (raft/peers/confirmations.py).
         message_types   The types of the application's own messages.
-        mode            The application's newest rules version, and its advice in refusals.
+        mode            The application's advice in refusals.
         on_client       Called with the socket and the host of each RaftClient. If None, clients are refused.
 
         Raise ValueError if the cluster's name is too long for a Hello.

@@ -9,6 +9,7 @@ from __future__ import annotations
 import logging
 import re
 import ssl
+from collections.abc import Iterable
 from contextlib import suppress
 from datetime import UTC, datetime
 from pathlib import Path
@@ -55,11 +56,9 @@ class Holder(NamedTuple):
         )
 
 
-def holders(certificate: CertificateFields) -> list[Holder]:
-    """Whom the certificate names; nobody if it was not made for super node."""
-    return [
-        Holder(*map(unquote, name.groups())) for uri in certificate.uris if (name := _NAME.fullmatch(uri))
-    ]
+def holders(uris: Iterable[str]) -> list[Holder]:
+    """Return whom a certificate's URIs name, which is nobody if it was not made for super node."""
+    return [Holder(*map(unquote, name.groups())) for uri in uris if (name := _NAME.fullmatch(uri))]
 
 
 class OutOfDateError(OSError):
@@ -196,7 +195,7 @@ def load(files: Files, holder: Holder | None = None, fix: str = _ANY_FIX) -> Con
         expires=certificate.not_after,
     )
     # A node without peers may show its clients a certificate from elsewhere, which names nobody.
-    if holder is not None and (named := holders(certificate)):
+    if holder is not None and (named := holders(certificate.uris)):
         if holder not in named:
             setting = "security.tls.cert" if named[0].cluster == holder.cluster else "cluster.name"
             raise UnfitFileError(

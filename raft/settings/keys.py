@@ -10,8 +10,10 @@ import msgspec
 from msgspec import Meta
 
 DAY_MS = 86_400_000
+MAX_NODE_ID = 2**31 - 1
+MAX_PORT = 65_535
 
-Port = Annotated[int, Meta(ge=1, le=65535)]
+Port = Annotated[int, Meta(ge=1, le=MAX_PORT)]
 Milliseconds = Annotated[int, Meta(ge=1, le=DAY_MS)]
 Positive = Annotated[int, Meta(ge=1, le=10**9)]
 NotNegative = Annotated[int, Meta(ge=0, le=10**9)]
@@ -48,7 +50,7 @@ class Member(Section, frozen=True, omit_defaults=True):
     The Raft listens only on `raft_port`. It stores the other two ports for an application that has them.
     They are 0 if the settings omit them."""
 
-    id: Annotated[int, Meta(ge=1, le=2**31 - 1)]
+    id: Annotated[int, Meta(ge=1, le=MAX_NODE_ID)]
     host: Host
     raft_port: Port
     client_port: Port

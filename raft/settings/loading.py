@@ -4,13 +4,15 @@ from __future__ import annotations
 
 import os
 import re
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
+from functools import partial
 from pathlib import Path
 from typing import Any
 
 import msgspec
 from msgspec import inspect
 
+from ..version import PACKAGE
 from .conflicts import conflicts
 from .environment import PREFIX, add_environment
 from .files import read_yaml
@@ -38,20 +40,37 @@ def load_settings(
     Raises ConfigError if the file is missing, unreadable or not valid YAML, or has an unknown key or an
     invalid value.
     """
-    if isinstance(path, Mapping):
-        file = None
-        tree = plain_copy(path)
-        reading = Reading(Settings, "settings", Path())
-    else:
-        file = Path(path)
-        tree = read_yaml(file, if_missing="create it, or correct the path")
-        reading = Reading(Settings, str(path), file.parent, find_files=find_files)
-
+    read_file = partial(read_yaml, if_missing="create it, or correct the path")
+    file, tree, reading = begin_reading(path, read_file, Reading, Settings, find_files=find_files)
     tree = _without_other_sections(tree, reading)
     add_environment(tree, _variables_for_the_raft(os.environ if environ is None else environ), reading)
-    settings = read_tree(tree, reading)
+    settings: Settings = read_tree(tree, reading)
     reading.finish(conflicts(settings, reading.wrong_keys(), check_security))
     return record_origin(settings, file)
+
+
+def begin_reading[R: Reading[Any]](
+    path: str | Path | Mapping[str, Any],
+    read_file: Callable[[Path], dict[str, Any]],
+    reading_type: type[R],
+    settings_type: type[Settings],
+    *,
+    find_files: bool,
+) -> tuple[Path | None, dict[str, Any], R]:
+    """Return the file, or None for a mapping; a copy of its values; and the reading that checks them."""
+    if isinstance(path, Mapping):
+        return None, plain_copy(path), reading_type(settings_type, "settings", Path())
+    file = Path(path)
+    return file, read_file(file), reading_type(settings_type, str(path), file.parent, find_files=find_files)
+
+
+def given_or_default(settings: Settings | None) -> Settings:
+    """Return the argument `settings` of a node or a client, which defaults to config.yaml."""
+    if settings is None:
+        return load_settings("config.yaml")
+    if not isinstance(settings, Settings):
+        raise TypeError(f"settings must be the result of {PACKAGE}.load_settings(), got {settings!r}")
+    return settings
 
 
 def plain_copy(given: Any) -> Any:

@@ -10,14 +10,11 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
-from ..version import FIRST_RULES
-
 
 class Mode(NamedTuple):
     """The values that differ between the modes, including the advice in messages for an operator."""
 
     prefix: str  # precedes the cluster's name in files and handshakes
-    newest_rules: int  # the newest version of the state machine's behavior that this release supports
     add: str  # how to add a member
     add_node: str  # how to add node {id}
     remove: str  # how to remove a member
@@ -44,7 +41,6 @@ _FIND_CAUSE = (
 
 LIBRARY = Mode(
     prefix="machine:",
-    newest_rules=FIRST_RULES,
     add="add_member() or `super-raft members add`",
     add_node="add_member() or `super-raft members add {id} HOST:PORT`",
     remove="remove_member() or `super-raft members remove`",

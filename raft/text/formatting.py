@@ -1,4 +1,4 @@
-"""Formats counts, lists and durations for messages to people."""
+"""Formats counts, lists, durations and addresses for messages to people."""
 
 from __future__ import annotations
 
@@ -47,6 +47,14 @@ def duration_units(seconds: int, space: str) -> list[tuple[int, str]]:
         (minutes, f"{minutes}{space}min"),
         (seconds, f"{seconds}{space}s"),
     ]
+
+
+def shown_address(address: object) -> str:
+    """Return a socket's address as HOST:PORT, with an IPv6 address in brackets. A socket pair has none."""
+    if isinstance(address, tuple) and len(address) >= 2:
+        host, port = address[:2]
+        return f"[{host}]:{port}" if ":" in str(host) else f"{host}:{port}"
+    return str(address) or "unix:0"
 
 
 def capitalized(text: str) -> str:

@@ -61,6 +61,11 @@ class NodeAccess:
         return self._loop.core.state.log.last_index
 
     @property
+    def replay_index(self) -> int:
+        """The log's last index when this node started. An earlier run may have applied those entries."""
+        return self._loop.parts.applier.replay_index
+
+    @property
     def configuration(self) -> Configuration:
         """The members according to the newest entry, committed or not."""
         return self._loop.core.state.configuration

@@ -62,7 +62,7 @@ class Applier:
     ) -> None:
         self.configuration = configuration  # the last applied configuration, encoded for the next snapshot
         # The log's last index when this process started. An earlier run may have applied those entries.
-        self._replay_index = replay_index
+        self.replay_index = replay_index
         # The total time that this process has spent applying entries, and the total size of those entries.
         # raft/worker/snapshots.py uses both to estimate how long a replay of the log would take.
         self.spent_ms = 0.0
@@ -183,7 +183,7 @@ class Applier:
 
         if machine.digest_due:  # the entry asks every member for a digest
             machine.digest_due = False
-            is_new = machine.applied_index > self._replay_index  # not replayed after a restart
+            is_new = machine.applied_index > self.replay_index  # not replayed after a restart
             is_caught_up = self._state.commit_index - machine.applied_index <= LIVE_ENTRIES
             # With False, applied() only records the entry's index, and computes no digest.
             self._digests.applied(is_new and is_caught_up)

@@ -82,7 +82,7 @@ class Reads:
 
     def serve(self, at_ms: int) -> bool:
         """Serve the reads whose index is applied. Return whether some are left for the next iteration."""
-        if self._requests.is_disputed or self._requests.is_below_floor or self._machine.is_busy:
+        if self._requests.is_disputed or self._machine.is_below_floor or self._machine.is_busy:
             return False
 
         budget = READS_PER_ITERATION

@@ -204,11 +204,6 @@ class Requests:
         """Whether the machine lags: a read has waited too long for an index that is still not applied."""
         return self._machine.applied_index < self.late_index
 
-    @property
-    def is_below_floor(self) -> bool:
-        """Whether the machine's rules are older than any under which this node serves clients."""
-        return self._machine.rules < self._machine.oldest_rules
-
     # --- giving up ---
 
     def give_up_late(self) -> bool:
@@ -266,4 +261,4 @@ class Requests:
         if self.behind and not request.writes:
             return NOT_APPLIED
         # A leader of the previous release can still run rules below this node's floor.
-        return PAUSED if self.is_below_floor and self.versions.outdated_members() else NOT_TAKEN
+        return PAUSED if self._machine.is_below_floor and self.versions.outdated_members() else NOT_TAKEN

@@ -206,7 +206,7 @@ class StatusBoard:
         has_been_busy = self._state.now - self._free_ms > MAX_BUSY_MS
         if self._snapshot_receiver.incoming is not None or has_been_busy:
             return True
-        if self._requests.behind or self._requests.is_below_floor or not self._requests.is_member():
+        if self._requests.behind or self._machine.is_below_floor or not self._requests.is_member():
             return True
         lag = max(self.leader_commit, self._state.log.last_index) - self._machine.applied_index
         return lag > normal_lag_entries(self._state.options.round_trip_ms)

@@ -32,11 +32,11 @@ from super_node.ledger_client.follower import decode_info, info_command
 from super_node.operations.settings import in_force
 from super_node.raft.cli.options import add_config
 from super_node.raft.security.pem import for_openssl, read_certificates
-from super_node.raft.text.formatting import counted
+from super_node.raft.text.formatting import counted, shown_address
 from super_node.remote.cluster import ClusterClient, ClusterError, TryNextNode, UnavailableError
 from super_node.remote.link import REPLY_TIMEOUT_S, Link, client_address, client_settings, error_text, fields
 from super_node.runtime.asking import TRY_AGAIN
-from super_node.runtime.formatting import printable, shown_address
+from super_node.runtime.formatting import printable
 from super_node.runtime.program import PROGRAM
 from super_node.security.rights import hash_of, user_of
 from super_node.settings import Settings

@@ -36,7 +36,7 @@ from super_node.raft.application.request import Request
 from super_node.raft.security.tls import TlsSocket
 from super_node.raft.system.quiet_log import QuietLog
 from super_node.raft.system.sockets import Poller, Stream, send, send_waiting
-from super_node.runtime.formatting import shown_address
+from super_node.raft.text.formatting import shown_address
 from super_node.security.certificate_login import certified_user
 from super_node.security.permissions import User
 from super_node.security.users import Users

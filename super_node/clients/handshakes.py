@@ -19,7 +19,7 @@ from super_node.raft.security.certificates import Certificates
 from super_node.raft.security.tls import FIRST_BYTE, TlsSocket, reason
 from super_node.raft.system import ports
 from super_node.raft.system.sockets import Stream
-from super_node.runtime.formatting import shown_address
+from super_node.raft.text.formatting import shown_address
 
 DEADLINE_S = 10.0
 # The limit on concurrent handshakes is the number of clients that the port can still take, but at least this

@@ -27,7 +27,7 @@ from super_node.raft.security.certificates import Certificates
 from super_node.raft.system import ports
 from super_node.raft.system.quiet_log import QuietLog
 from super_node.raft.system.sockets import Poller, Stream, listen
-from super_node.runtime.formatting import shown_address
+from super_node.raft.text.formatting import shown_address
 from super_node.security.permissions import User
 from super_node.security.users import Users
 from super_node.settings import Settings

@@ -13,6 +13,7 @@ from super_node.ledger.enrollment.logins import INVITATION_S, LINK_S, OWNER_PREF
 from super_node.ledger_client import LedgerClient
 from super_node.ledger_client.login import add_command, invite_command
 from super_node.raft.settings import Member
+from super_node.raft.text.formatting import shown_address
 from super_node.runtime.asking import (
     Asker,
     BatchAsker,
@@ -20,7 +21,6 @@ from super_node.runtime.asking import (
     NoPermissionError,
     fields,
 )
-from super_node.runtime.formatting import shown_address
 from super_node.runtime.progress import Progress, begin_step, quiet
 from super_node.security.rights import hash_of
 from super_node.settings import Settings

@@ -14,13 +14,13 @@ from functools import partial
 from typing import Any
 
 from super_node.raft.settings import Member
+from super_node.raft.text.formatting import shown_address
 from super_node.remote.link import REPLY_TIMEOUT_S, Address, Link, LinkLost, client_address, error_text
 from super_node.remote.link import TryNextNode as TryNextNode
 from super_node.remote.nearest import nearest
 from super_node.remote.reports import NodeReport, is_too_old, open_if
 from super_node.runtime.asking import TRY_AGAIN, UPGRADE_NEEDED, cluster_error, parse_info
 from super_node.runtime.asking import ClusterError as ClusterError
-from super_node.runtime.formatting import shown_address
 from super_node.runtime.rules import OLDEST_RELEASE
 from super_node.settings import SecuritySettings, Settings
 

@@ -49,7 +49,7 @@ def wrong_certificate(
     except OSError as error:
         return str(error)
     wanted = Holder(node.cluster, "client", security.login.user or "")
-    named = holders(fields)
+    named = holders(fields.uris)
     problem = out_of_date(fields)
     if wanted not in named:
         problem = f"is for {named[0] if named else 'another program'}, not for {wanted}"
@@ -61,7 +61,7 @@ def wrong_certificate(
 def _node(address: tuple[str, int], timeout_s: float) -> Holder | None:
     """Who the node says it is. Nothing proves it: for the text of errors alone."""
     try:
-        return holders(parse_certificate(shown_at(address, timeout_s)))[0]
+        return holders(parse_certificate(shown_at(address, timeout_s)).uris)[0]
     except ValueError, IndexError:
         return None
 

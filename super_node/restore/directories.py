@@ -3,13 +3,12 @@
 from __future__ import annotations
 
 import os
-from contextlib import AbstractContextManager
 from pathlib import Path
 
 from super_node.database.successors import successor_of
 from super_node.machine.machine import Machine
 from super_node.machine.snapshot import row_count
-from super_node.raft.backup.directories import begin_directory, founding_with_identities, new_directories
+from super_node.raft.backup.directories import begin_directory, founding_with_identities
 from super_node.raft.core.configuration import Configuration, encode_configuration
 from super_node.raft.storage.disk import Disk
 from super_node.raft.storage.snapshots import SnapshotStore
@@ -25,11 +24,6 @@ def new_configuration(settings: Settings, predecessor: str = "") -> Configuratio
     predecessor: the id of the cluster whose database the new cluster continues."""
     cluster_id = successor_of(predecessor) if predecessor else os.urandom(16).hex()
     return founding_with_identities(settings.cluster.nodes, cluster_id)
-
-
-def building(targets: dict[int, Path]) -> AbstractContextManager[dict[int, Path]]:
-    """Return a context with the paths for build(). They become the `targets` if the block succeeds."""
-    return new_directories(Disk(), targets)
 
 
 def build(

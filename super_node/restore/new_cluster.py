@@ -23,7 +23,8 @@ from super_node.ledger.measurement import lockouts
 from super_node.ledger.state import Actor, Context, Ledger
 from super_node.machine.machine import Machine, activate_rules
 from super_node.machine.revocations import after_restore
-from super_node.raft.backup.directories import check_free, find_leftovers
+from super_node.raft.backup.directories import check_free, find_leftovers, new_directories
+from super_node.raft.storage.disk import Disk
 from super_node.raft.storage.errors import CorruptLogError
 from super_node.restore import directories
 from super_node.restore.errors import RestoreError
@@ -105,7 +106,7 @@ def restore(
     push_tokens = tuple(sorted(machine.ledger.pushes.by_key.values()))
     locked_out = _lock_out(machine) if has_new_ca else ()
 
-    with directories.building(targets) as built:
+    with new_directories(Disk(), targets) as built:
         directories.build(built, settings, configuration, machine, stage, advance)
         del machine, loaded  # the check loads what was written, and memory may be short
         directories.check_built(built, stage, advance)

@@ -7,9 +7,8 @@ from concurrent.futures import wait
 from super_node.operations.joining import DIAL_S
 from super_node.operations.lineage import fetch, find_relative
 from super_node.raft.core.configuration import Configuration, ConfigurationFormatError, decode_configuration
-from super_node.raft.text.formatting import listed
+from super_node.raft.text.formatting import listed, shown_address
 from super_node.restore.verification import LoadedFile
-from super_node.runtime.formatting import shown_address
 from super_node.runtime.threads import DaemonThreads
 from super_node.web.ingress_watch import TEST_PATH
 

@@ -1,4 +1,4 @@
-"""Formats counts, durations, times and addresses for people."""
+"""Formats counts, durations and times for people."""
 
 from __future__ import annotations
 
@@ -34,10 +34,3 @@ def utc_minute(at_ms: int | None) -> str:
     if at_ms is None:
         return "an unknown time"
     return f"{datetime.fromtimestamp(0, UTC) + timedelta(milliseconds=at_ms):%Y-%m-%d %H:%M} UTC"
-
-
-def shown_address(address: object) -> str:
-    """host:port of a socket's address, or what there is instead (a socket pair has none)."""
-    if isinstance(address, tuple) and len(address) >= 2:
-        return f"[{address[0]}]:{address[1]}" if ":" in str(address[0]) else f"{address[0]}:{address[1]}"
-    return str(address) or "unix:0"

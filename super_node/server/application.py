@@ -99,7 +99,6 @@ class ServerApplication(Application):
 
     def built(self) -> None:
         self.machine = cast(Machine, self.raft.machine)
-        self._last_index_at_start = self.raft.last_index
 
     def attach(self, publish: Publish, tester: Tester | None) -> None:
         """Create the components that work on the machine. Call this after built().
@@ -149,7 +148,7 @@ class ServerApplication(Application):
         Return the cost of the entry's work on followers, counted in ordinary commands."""
         machine = self.machine
         events = machine.ledger.events
-        replay_index = self._last_index_at_start
+        replay_index = self.raft.replay_index
         new_events = events.take()
         # The entries up to `replay_index` are being replayed after a restart, so their events are dropped.
         if machine.applied_index > replay_index:
@@ -249,7 +248,7 @@ class ServerApplication(Application):
         self.raft.erase_up_to(self.machine.ledger.erased_index)
         self._page_copier.advance(self.raft.forks())
 
-        if self.machine.rules >= self.machine.oldest_rules:
+        if not self.machine.is_below_floor:
             self.health_checks.advance(now, at_ms)
             self._config_files.compare(now)
         self._trials.advance(now)
@@ -355,7 +354,7 @@ class ServerApplication(Application):
         """Return whether the state is as new as before the start. Until then, a setting may be outdated.
 
         That takes a leader, unless the snapshot covers the whole log. Any thread may call this."""
-        return self.machine.applied_index >= min(self._last_index_at_start, self.raft.last_index)
+        return self.machine.applied_index >= min(self.raft.replay_index, self.raft.last_index)
 
     def rules_in_force(self) -> int:
         """Return the rules version that is in force after the last entry that this node has applied."""

@@ -22,7 +22,7 @@ from msgspec import Meta
 
 from super_node.raft.settings import Member
 from super_node.raft.storage.disk import Disk, replace_file
-from super_node.runtime.formatting import shown_address
+from super_node.raft.text.formatting import shown_address
 
 DIRECTORY = "caddy"
 SITE_FILE = "site.json"

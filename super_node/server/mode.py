@@ -1,14 +1,12 @@
-"""The product's mode (raft/settings/modes.py): its newest rules, and the advice in the Raft's messages."""
+"""The product's mode (raft/settings/modes.py): the advice in the Raft's messages."""
 
 from __future__ import annotations
 
 from super_node.raft.settings.modes import Mode
 from super_node.runtime.program import PROGRAM
-from super_node.runtime.rules import NEWEST
 
 PRODUCT = Mode(
     prefix="",
-    newest_rules=NEWEST,
     add="RAFT ADD",
     add_node="RAFT ADD {id} ...",
     remove="RAFT REMOVE",

@@ -11,7 +11,7 @@ import msgspec
 from msgspec import Meta, inspect
 
 from super_node.raft.settings.environment import add_environment
-from super_node.raft.settings.loading import plain_copy, read_tree
+from super_node.raft.settings.loading import begin_reading, read_tree
 from super_node.raft.settings.paths import record_origin
 from super_node.raft.settings.values import WRONG
 from super_node.runtime.program import PROGRAM
@@ -56,15 +56,7 @@ def load_settings(
     Raises ConfigError if the file is missing, unreadable or not valid YAML, or has an unknown key or an
     invalid value.
     """
-    if isinstance(path, Mapping):
-        file = None
-        tree = plain_copy(path)
-        reading = ProductReading(Settings, "settings", Path())
-    else:
-        file = Path(path)
-        tree = read_config(file)
-        reading = ProductReading(Settings, str(path), file.parent, find_files=find_files)
-
+    file, tree, reading = begin_reading(path, read_config, ProductReading, Settings, find_files=find_files)
     add_environment(tree, os.environ if environ is None else environ, reading, _OLD_KEYS)
     _take_out_old_keys(tree, reading)
     settings = _checked(tree, reading, check_security)

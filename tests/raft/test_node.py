@@ -18,6 +18,7 @@ from super_node.raft.worker.access import NodeAccess
 from tests.raft.adapter.conftest import nodes as nodes
 from tests.raft.adapter.support import PATIENT_S, Nodes, Notes, read, write
 from tests.raft.tiny import TinyApplication, TinyRequest
+from tests.support.loop import loop_of
 from tests.support.waiting import eventually
 
 REFERENCE = Path(__file__).resolve().parents[2] / "docs/reference/python.md"
@@ -54,6 +55,20 @@ def test_a_node_requires_either_a_machine_or_an_application(nodes: Nodes) -> Non
         RaftNode(1, settings=nodes.settings())
     with pytest.raises(TypeError, match="not both"):
         RaftNode(1, settings=nodes.settings(), machine=Notes(), application=TinyApplication)
+
+
+def test_a_node_announces_the_newest_rules_of_its_machine(nodes: Nodes) -> None:
+    class Newer(TinyApplication):
+        def new_machine(self) -> Any:
+            machine = super().new_machine()
+            machine.newest_rules = 7
+            return machine
+
+    nodes.size = 2
+    for node_id in (1, 2):
+        nodes.running[node_id] = RaftNode(node_id, settings=nodes.settings(), application=Newer)
+        nodes[node_id].start()
+    assert eventually(lambda: loop_of(nodes[1]).parts.network.newest_rules(2)) == 7
 
 
 def test_a_node_runs_the_application_that_a_function_returns(nodes: Nodes) -> None:

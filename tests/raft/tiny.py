@@ -38,7 +38,6 @@ CHUNK_BYTES = 64 << 10
 # Each advice is different, so that a test can tell which one a message contains.
 TINY = Mode(
     prefix="",
-    newest_rules=FIRST_RULES,
     add="`tiny add`",
     add_node="`tiny add {id}`",
     remove="`tiny remove`",

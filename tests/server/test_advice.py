@@ -9,7 +9,6 @@ from super_node.raft.peers.handshake import PROTOCOL_VERSION, HandshakeError, He
 from super_node.raft.peers.members import check_cluster_id, non_member_error
 from super_node.raft.settings.modes import how_to_replace
 from super_node.raft.worker.startup import describe_difference
-from super_node.runtime.rules import NEWEST
 from super_node.server.mode import PRODUCT
 from tests.raft.tiny import server_of
 from tests.raft.worker.test_digests import A, B, One
@@ -17,8 +16,8 @@ from tests.raft.worker.test_digests import A, B, One
 OWN = Hello("test", PROTOCOL_VERSION, 1, 2, "run", "identity", "cluster", "127.0.0.1", 7101)
 
 
-def test_the_product_announces_its_plain_name_and_its_newest_rules() -> None:
-    assert (PRODUCT.prefix, PRODUCT.newest_rules) == ("", NEWEST)
+def test_the_product_announces_its_plain_name() -> None:
+    assert PRODUCT.prefix == ""
 
 
 def test_a_refused_node_learns_the_command_that_admits_it() -> None:

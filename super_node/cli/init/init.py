@@ -43,6 +43,7 @@ from super_node.cli.output import ended_by_sigterm, failed, is_interactive, prin
 from super_node.raft.cli.options import config_file
 from super_node.raft.settings import ConfigError, Member
 from super_node.raft.settings.conflicts import is_loopback
+from super_node.raft.settings.keys import MAX_NODE_ID
 from super_node.raft.settings.values import meant_path
 from super_node.runtime.program import INSTALLED, PROGRAM, START
 from super_node.settings import Settings, load_settings, redact_uri
@@ -86,7 +87,7 @@ def add_options(parser: argparse.ArgumentParser) -> None:
     )
     parser.add_argument(
         "--machine",
-        type=Between(1, 2**31 - 1),
+        type=Between(1, MAX_NODE_ID),
         metavar="N",
         help="for an existing cluster: write only the directory machine-N, for a node that you added to "
         "config.yaml or for a replacement machine",

@@ -15,11 +15,11 @@ import msgspec
 from super_node.cli.setup.errors import SetupError
 from super_node.ledger.node_invitation_commands import EXPIRED
 from super_node.operations.joining import DIAL_S, Grant, Greeting, JoinApplication, Offer, Token, pin_of
-from super_node.raft.text.formatting import short_duration
+from super_node.raft.text.formatting import short_duration, shown_address
 from super_node.raft.version import VERSION
 from super_node.remote.link import Address, reason_of
 from super_node.runtime.asking import UPGRADE_NEEDED
-from super_node.runtime.formatting import printable, shown_address
+from super_node.runtime.formatting import printable
 from super_node.runtime.rules import NEWEST, OLDEST_RUNNING
 from super_node.security.unverified import unverified_context
 

@@ -322,6 +322,7 @@ def test_everything_is_durable_before_it_has_its_name(
         real(old, new)
 
     monkeypatch.setattr(directories, "Disk", Watching)
+    monkeypatch.setattr("super_node.restore.new_cluster.Disk", Watching)
     monkeypatch.setattr(directories.os, "rename", rename)
     run(file, settings)
     assert events[-4:] == ["rename node-1", "rename node-2", "rename node-3", "fsync data"]

@@ -13,6 +13,7 @@ import pytest
 from super_node.raft.peers.acceptor import Acceptor
 from super_node.raft.peers.handshake import PeerAddress, introduce
 from super_node.raft.peers.network import PeerNetwork
+from super_node.raft.version import FIRST_RULES
 from tests.raft.peers.transport_helpers import CLUSTER, HOST, drive
 from tests.raft.tiny import TINY
 from tests.support.ports import free_port
@@ -24,7 +25,9 @@ def net() -> Iterator[SimpleNamespace]:
     networks: list[PeerNetwork] = []
     fatal: list[tuple[str, BaseException]] = []
 
-    def make(node_id: int, ports: dict[int, int], **extra: Any) -> PeerNetwork:
+    def make(
+        node_id: int, ports: dict[int, int], newest_rules: int = FIRST_RULES, **extra: Any
+    ) -> PeerNetwork:
         members = extra.pop("members", None) or {
             peer_id: PeerAddress(HOST, port) for peer_id, port in ports.items()
         }
@@ -33,6 +36,7 @@ def net() -> Iterator[SimpleNamespace]:
             node_id, CLUSTER, members, HOST, ports[node_id], lambda *fault: fatal.append(fault), **extra
         )
         networks.append(network)
+        network.peers.announce_rules(newest_rules)
         network.start()
         return network
 

@@ -283,7 +283,7 @@ class heard_hello:
 
 def test_the_hello_says_everything(net: Any, listener: socket.socket) -> None:
     ports = {1: 0, 2: listener.getsockname()[1]}
-    extra = {"identity": "a", "cluster_id": "x", "run_id": "run", "mode": TINY._replace(newest_rules=7)}
+    extra = {"identity": "a", "cluster_id": "x", "run_id": "run", "newest_rules": 7}
     one = net.make(1, ports, members=members(ports, n2="b"), **extra)
     with heard_hello(listener) as (_, hello):
         port = one.address[1]

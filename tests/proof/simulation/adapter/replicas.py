@@ -19,8 +19,8 @@ from super_node.raft.core.state import Role
 from super_node.raft.machine.machine import UPGRADE
 from super_node.raft.node import RaftNode
 from super_node.raft.peers.messages import DigestReport, PeerMessage
-from super_node.raft.settings.modes import LIBRARY
 from super_node.raft.state_machine import StateMachine
+from super_node.raft.version import FIRST_RULES
 from super_node.raft.worker.loop import Loop
 from tests.proof.chaos.linearizability import MODELS
 from tests.proof.simulation.adapter.streams import SimulatedPort
@@ -106,7 +106,7 @@ class AdapterNode(SimulatedNode):
         return self.outside.monotonic_ms()
 
     def _build(self, rng: random.Random) -> Loop:
-        self.newest_rules = LIBRARY.newest_rules
+        self.newest_rules = FIRST_RULES
         self.registers = NewerRegisters() if self.has_newer_code else Registers()
         self.has_run = False
         self._had_given_up = False

@@ -263,6 +263,7 @@ class AdapterSimulation(Simulation):
         for node in self._healthy_members():
             if node.is_running:
                 workload.await_signal(node)
+        self._ping_silent_leaders()
         self._run_for(SIGNAL_DELAY_MS)
 
         members = self._healthy_members()
@@ -288,6 +289,15 @@ class AdapterSimulation(Simulation):
             write(client)
         self._until(lambda: len(served) == len(self.clients.residents), limit_ms, "result for a client")
         self._until(self._have_watches_fired, limit_ms, "end of a watch whose value has changed")
+
+    def _ping_silent_leaders(self) -> None:
+        """A Raft follower whose pings were lost serves no client until it gets a pong."""
+        self.at(self.now + PING_MS, self._ping_silent_leaders)
+        for node in self._healthy_members():
+            if node.process is not None and self._can_take_clients(self.hosts[node.node_id]):
+                leader_id = node.running.state.leader_id
+                if leader_id is not None and node.process.parts.pings.silent(leader_id):
+                    node.ping()
 
     def _have_watches_fired(self) -> bool:
         callers = [*self.clients.residents, *self._healthy_members()]

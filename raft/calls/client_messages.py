@@ -26,7 +26,7 @@ from ..status import NodeStatus
 from ..worker.writes import MAX_ENTRY_COMMANDS
 
 # The operator's commands. The others are in requests.py.
-REPORT: Final = b"REPORT"  # returns a NodeReport, in msgpack
+REPORT: Final = b"REPORT"  # returns a NodeReport, in msgpack; a RaftClient probes a connection with it
 CONFIRM: Final = b"CONFIRM"  # a linearizable read of nothing
 SNAPSHOT: Final = b"SNAPSHOT"  # ends once a snapshot on disk covers all applied entries
 PIECE: Final = b"PIECE"  # takes an offset, and returns a snapshot's size and a piece; 0 opens the newest

@@ -209,7 +209,7 @@ class Dispatcher:
                 self._send_batch(route, now)
             else:
                 due_ms = min(due_ms, self._batch_retry_ms)
-            due_ms = min(due_ms, route.silent_from_ms())
+            due_ms = min(due_ms, self._watch_for_silence(route, now))
         return min(due_ms, self._retry_ms) if self._held else due_ms
 
     def give_up_all(self, refusal: Error) -> None:
@@ -265,6 +265,20 @@ class Dispatcher:
             route.owe(self._last_request_id, now)
         call.may_have_run = call.writes
         self._send(route.node_id, Ask(self._last_request_id, command, _timeout_ms([call], now)))
+
+    def _watch_for_silence(self, route: _Node, now: float) -> float:
+        """Return when to look at the route again. Probe a leader before it would become silent.
+
+        A leader that is only slow thus keeps its calls, whose copies would add to the cluster's load."""
+        silent_ms = route.silent_from_ms()
+        if not route.view.leads_term:
+            return silent_ms
+
+        probe_ms = silent_ms - SILENT_MS / 2
+        if now < probe_ms:
+            return probe_ms
+        self._probe(route, now)
+        return silent_ms
 
     def _probe(self, route: _Node, now: float) -> None:
         """Test the connection. A node replies to REPORT at once, even without a majority."""

@@ -111,10 +111,20 @@ def test_neither_a_waiting_watch_nor_a_long_reply_is_silence() -> None:
 
     client.calls.query(None, TIMEOUT_S)
     client.sent_to(1)
-    for _ in range(5):
-        assert client.run(SILENT_MS / 2) == []
+    for _ in range(10):
+        assert client.run(SILENT_MS / 4) == []
         client.dispatcher.heard(1, client.clock.now)
     assert [node_id for node_id, _ in client.run(SILENT_MS)] == [2, 2]
+
+
+def test_a_slow_leader_that_replies_to_probes_keeps_its_calls() -> None:
+    client = Client(LEADS, FOLLOWS)
+    client.calls.propose("a", TIMEOUT_S)
+    client.sent_to(1)
+    for _ in range(5):
+        probe = client.sent_to(1, SILENT_MS / 2)
+        assert probe.command == [REPORT]
+        client.reply(1, probe, b"a report")
 
 
 def test_a_change_of_the_members_is_not_sent_to_a_silent_leader() -> None:

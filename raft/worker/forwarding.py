@@ -50,7 +50,7 @@ from ..peers.messages import Forward, ForwardReply
 from .forwarded import OnceRequest, may_accept, request_in
 from .interfaces import Network
 from .requests import RETRY_MS, Requests
-from .writes import MAX_ENTRY_COMMANDS, Proposals
+from .writes import MAX_ENTRY_COMMANDS, Proposals, size_of
 
 SESSIONS = 8
 MAX_JOINED_BYTES = 256 * 1024  # no further request joins a Forward that has reached this size
@@ -213,9 +213,7 @@ class Forwarding:
         size = 0
         while queue:
             request = queue.popleft()
-            for command in requests[-1].commands:
-                for argument in command:
-                    size += len(argument)
+            size += size_of(requests[-1].commands)
             # `size` covers the requests already taken. `weight` counts their commands and the next one's.
             weight += request.weight()
             if request.protocol != first.protocol or size >= MAX_JOINED_BYTES or weight > MAX_ENTRY_COMMANDS:

@@ -133,16 +133,20 @@ class RequestRouter:
         if self._state.role is not Role.LEADER and leader_id is not None:
             assert isinstance(request, OnceRequest)
             self.forwarding.relay(leader_id, request)
-        elif self._state.role is not Role.LEADER or self._state.transfer_target is not None:
-            request.fail(NOT_LEADER)
-        elif self.requests.is_disputed:
-            request.fail(DISPUTED)
-        elif self.refusal is not None:
-            request.fail(self.refusal)
+        elif (refusal := self._why_not_logged()) is not None:
+            request.fail(refusal)
         else:
             request.deadline = NEVER
             request.held_until = 0.0  # if the leadership ends first, its sender finds the next leader
             self.proposals.gathered.append(request)
+
+    def _why_not_logged(self) -> Error | None:
+        """Return why this node appends no commands of a peer or a client now, or None if it does."""
+        if self._state.role is not Role.LEADER or self._state.transfer_target is not None:
+            return NOT_LEADER
+        if self.requests.is_disputed:
+            return DISPUTED  # the replies would come from this node's state
+        return self.refusal
 
     def _execute_on_leader(self, request: Request) -> None:
         self.requests.extend_deadline(request)
@@ -164,8 +168,9 @@ class RequestRouter:
 
     def _accept(self, sender: int, message: Forward) -> Error | None:
         """Route the commands of a Forward. Return None, or an error if none of them will be executed."""
-        if self._state.role is not Role.LEADER or self._state.transfer_target is not None:
-            return NOT_LEADER
+        refusal = self._why_not_logged()
+        if refusal is NOT_LEADER:
+            return refusal
 
         send_reply = partial(self._send_reply, sender)
         request = request_in(message, self._application, send_reply)
@@ -173,13 +178,11 @@ class RequestRouter:
         # Commands for the state machine come with a session, and go through the log, even if they only read.
         # A command without a session is for the leader itself, such as a membership change.
         needs_log = bool(message.session)
-        if needs_log and self.requests.is_disputed:
-            return DISPUTED  # the replies would come from this node's state
-        if needs_log and self.refusal is not None:
-            # This leader appends nothing at present, because disks are full (NO_SPACE). It can still serve a
-            # valid request that only reads, by using a read index instead of the log. It refuses all others.
-            if request is None or request.writes or self.refusal is not NO_SPACE:
-                return self.refusal
+        if needs_log and refusal is not None:
+            # If the only cause is a full disk (NO_SPACE), this leader can still serve a valid request that
+            # only reads, by using a read index instead of the log. It refuses all others.
+            if request is None or request.writes or refusal is not NO_SPACE:
+                return refusal
             needs_log = False
         if request is None or not may_accept(message, request, self.requests.versions.required()):
             return UNKNOWN_COMMAND

@@ -195,7 +195,7 @@ def test_a_stall_during_stop_ends_the_leadership(
 def test_calls_end_while_the_disk_stalls(
     nodes: Nodes, faults: Faults, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("super_node.raft.adapter.services.BLOCKED_S", 0.2)
+    monkeypatch.setattr("super_node.raft.adapter.services.BLOCKED_MS", 200)
     monkeypatch.setattr("super_node.raft.node.SAMPLE_INTERVAL_S", 0.01)  # the disk blocks the meter too
     hook: list[bool] = []
     node = nodes.start_alone(on_leadership=hook.append)

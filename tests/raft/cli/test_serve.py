@@ -30,11 +30,12 @@ from super_node.raft.cli.main import run_program
 sys.exit(run_program())
 """
 MACHINE = """
-import os, time
+import os, time, warnings
 from super_node.raft import StateMachine
 from super_node.raft.worker import loop
 
 loop.HANG_MS = 1500.0
+warnings.filterwarnings("ignore", ".*use of fork", module=__name__)
 
 def pause(step):
     while os.path.exists(step):

@@ -72,7 +72,6 @@ class Applier:
         self._extra_cost = 0
         # The entry that the machine has left unfinished: when it began, its size, its requests and replies.
         self._unfinished: tuple[float, int, list[Request], list[Reply]] | None = None
-        self._has_finished_late = False  # such an entry has ended since begin_iteration()
         self._state = core.state
         self._machine = machine
         self._application = application
@@ -84,10 +83,8 @@ class Applier:
     def begin_iteration(self, *, may_apply: bool) -> None:
         """Reset the budget of advance() for a new iteration.
 
-        If `may_apply` is false, the whole budget counts as spent, so advance() applies nothing. So it does
-        after an entry that took several iterations, because reads have waited for that entry."""
-        self._extra_cost = 0 if may_apply and not self._has_finished_late else COMMANDS_PER_ITERATION
-        self._has_finished_late = False
+        If `may_apply` is false, the whole budget counts as spent, so advance() applies nothing."""
+        self._extra_cost = 0 if may_apply else COMMANDS_PER_ITERATION
 
     def was_slow(self) -> bool:
         """Return whether the extra cost of slow entries has used at least half of this iteration's budget.
@@ -116,14 +113,16 @@ class Applier:
                 self._proposals.note_replies(entry.requests)
         return machine.applied_index < self._state.commit_index
 
-    def continue_work(self) -> None:
-        """Let the busy machine do one step. Reply to the requests of its entry once that is complete."""
+    def continue_work(self) -> bool:
+        """Let the busy machine do one step. If that completes an entry, reply, and return True."""
         self._machine.continue_work()
-        if self._unfinished is not None and not self._machine.is_busy:
-            began_ms, size, requests, replies = self._unfinished
-            self._unfinished = None
-            self._has_finished_late = True
-            self._finish_entry(began_ms, size, requests, replies)
+        if self._unfinished is None or self._machine.is_busy:
+            return False
+
+        began_ms, size, requests, replies = self._unfinished
+        self._unfinished = None
+        self._finish_entry(began_ms, size, requests, replies)
+        return True
 
     def apply_whole_log(self) -> None:
         """Apply all entries, committed or not. Only for RaftNode.replay, because the node cannot run on."""

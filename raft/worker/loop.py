@@ -104,6 +104,7 @@ class Loop:
         self._full_iteration_ms = -NEVER  # likewise, of the last iteration that has waited for disk space
         self._violations = QuietLog(log)  # rate-limited, because a peer may repeat a violation forever
         self._postponed = False  # the last iteration left its reads and housekeeping for the next one
+        self._owes_reads = False  # reads have waited for slow entries, so they come before the next entry
         self._flush_due_ms = NEVER  # when the application has more to send
 
     def build(self, storage: Storage, network: Network, founding: Configuration) -> None:
@@ -271,7 +272,7 @@ class Loop:
         """Execute the core's effects in the order that makes them safe: see raft/core/effects.py."""
         parts = self.parts
         state = self.core.state
-        parts.applier.begin_iteration(may_apply=not self._postponed)
+        parts.applier.begin_iteration(may_apply=not self._owes_reads)
         while True:
             effects = self.core.take_effects()
             last_index = state.log.last_index
@@ -332,7 +333,8 @@ class Loop:
 
         # After slow entries, reads and housekeeping are postponed to the next iteration, because all three
         # together could delay the heartbeats. That next iteration applies nothing and never postpones.
-        self._postponed = not self._postponed and applier.was_slow()
+        self._postponed = not self._owes_reads and applier.was_slow()
+        self._owes_reads = self._postponed
         reads = self.router.reads
         if self._postponed or (reads.confirmed and reads.serve(self._log_time())):
             self.unfinished = True
@@ -342,7 +344,7 @@ class Loop:
         """Do one step of the machine's long work (steps.py), instead of applying entries and serving reads.
 
         Housekeeping thus follows the last step, so that a due snapshot begins before the next long work."""
-        self.parts.applier.continue_work()
+        self._owes_reads = self.parts.applier.continue_work() or self._owes_reads
         self._notice_role()
         self.unfinished = True
         self._postponed = False

@@ -406,6 +406,8 @@ class SimulatedNode:
         assert process is not None
         if self.child is not None or process.parts.snapshot_receiver.loading or not self.applied:
             return False
+        if process.machine.is_busy:
+            return False
         last = self.applied[-1]
         if self.disk.has_damaged_snapshot:
             # A routine snapshot would hide a node that never notices the damage.

@@ -85,6 +85,7 @@ class AdapterNode(SimulatedNode):
     has_newer_code = False  # from its next start on
     registers: Registers
     port: SimulatedPort
+    _is_unchecked = False  # the last recorded entry was unfinished
     has_run: bool  # this process has finished an iteration
     notices: list[tuple[bool, int]]  # this process' calls of on_leadership, each with its term
 
@@ -121,6 +122,9 @@ class AdapterNode(SimulatedNode):
         )
         process = build_loop(node, StoppingStorage(self), self.connections, self.founding)
         process.parts.digests._interval_ms = DIGEST_INTERVAL_MS
+        if rng.random() < 0.5:
+            process.machine.steps.step_ms = 0.0  # each command of an entry takes an iteration
+        self._is_unchecked = False
         self.port = SimulatedPort(self, process.application.clients)
         process.application.lifecycle.client_port = self.port
         return process
@@ -144,12 +148,17 @@ class AdapterNode(SimulatedNode):
     def _record_applied(self) -> None:
         """Record the entries applied since the last call. A compiled adapter takes no hook for each entry."""
         process = self.process
-        if process is None or len(self.applied) >= process.machine.applied_index:
+        if process is None:
             return
-        super().look()
+        if len(self.applied) < process.machine.applied_index:
+            super().look()
+            self._is_unchecked = True
         while len(self.applied) < process.machine.applied_index:
             self._record_entry()
-        self.watcher.applied(self, process.machine, [])
+
+        if self._is_unchecked:
+            self._is_unchecked = process.machine.is_busy
+            self.watcher.applied(self, process.machine, [])
 
     def _watch_machine(self, machine: ReplicatedMachine) -> None:
         machine.sessions._limits = replace(
@@ -216,7 +225,10 @@ class Replicas:
             self.has_upgraded = True
             self._cases["upgrades"] += 1
             self._check_members_are_upgraded(node)
-        self._compare(node, index)
+        if machine.is_busy:
+            self._cases["looks inside an entry"] += 1
+        else:
+            self._compare(node, index)
 
     def _check_log_time(self, node: AdapterNode, position: int, log_time_ms: int) -> None:
         first = self._log_times.setdefault(position, log_time_ms)

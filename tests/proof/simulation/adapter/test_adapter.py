@@ -23,6 +23,7 @@ from super_node.raft.machine.upgrades import Upgrades
 from super_node.raft.machine.watches import Watches
 from super_node.raft.peers.messages import Schema
 from super_node.raft.worker.forwarding import Forwarding
+from super_node.raft.worker.loop import Loop
 from super_node.raft.worker.membership import Membership
 from super_node.raft.worker.reads import Reads
 from super_node.raft.worker.requests import Requests
@@ -38,8 +39,8 @@ def _read_at_once(reads: Reads, request: Request) -> None:
     reads.confirmed.append((0, deque([request])))
 
 
-def _hash_in_order(value: object) -> bytes:
-    return hashlib.sha256(repr(value).encode()).digest()
+def _hash_in_order(encoded_state: bytes) -> str:
+    return hashlib.sha256(encoded_state).hexdigest()
 
 
 def _extend_for_ever(_requests: Requests, request: Request) -> None:
@@ -110,9 +111,16 @@ def _own_schema(upgrades: Upgrades) -> Schema:
     return upgrades._codec.schema
 
 
-def _upgrade_twice(machine: AdaptedMachine, schema: Schema, upgrade: Any = AdaptedMachine._upgrade) -> None:
-    upgrade(machine, schema)
+def _upgrade_twice(machine: AdaptedMachine, schema: Schema, upgrade: Any = AdaptedMachine._upgrade) -> Any:
+    yield from upgrade(machine, schema)
     machine._user_machine.upgrade(schema.version)
+
+
+def _read_inside_an_entry(loop: Loop, continue_work: Any = Loop._continue_work) -> None:
+    loop.machine.is_busy = False
+    loop.router.reads.serve(loop.at_ms)
+    loop.machine.is_busy = True
+    continue_work(loop)
 
 
 # The complaint, and the arguments of setattr.
@@ -121,11 +129,12 @@ BUGS: dict[str, tuple[str, Any, str, Any]] = {
     "a repeated Forward is applied again": ("twice", SessionTable, "recall", _nothing),
     "restore() is not called": ("differs", AdaptedMachine, "_restore", _nothing),
     "a query has no read index": ("linearizable", Reads, "gather", _read_at_once),
+    "a query sees a half of an entry": ("linearizable", Loop, "_continue_work", _read_inside_an_entry),
     "a command that may have run is refused": ("in spite of", Request, "give_up", Request.fail),
     "a write has no deadline": ("outlasts its timeout", Requests, "extend_deadline", _extend_for_ever),
     "a stop leaves futures pending": ("outlasts its node", Requests, "close", _nothing),
     "the hook misses a step-down": ("on_leadership", Adapter, "stepped_down", _nothing),
-    "a digest depends on the order of a dict": ("another digest", frozen, "_hash", _hash_in_order),
+    "a digest depends on the order of a dict": ("another digest", frozen, "digest_of", _hash_in_order),
     "a removal is only acknowledged": ("not committed", Membership, "remove", _acknowledge_removal),
     "a resent batch gets a new number": ("twice", Dispatcher, "_send_batch", _renumber),
     "a lease keeps its numbers": ("linearizable", leases, "NUMBERS_PER_LEASE", 0),
@@ -166,7 +175,7 @@ def test_one_seed_gives_one_schedule(seed: int) -> None:
 def test_a_run_of_the_product_includes_them_and_prints_how_to_repeat_a_failure(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    monkeypatch.setattr(AdaptedMachine, "query", lambda *_: b"\x00")  # 0, which no key ever has
+    monkeypatch.setattr(AdaptedMachine, "query", lambda *given: given[-1](b"\x00"))  # no key ever has 0
     assert main(["--seeds", "5", "--steps", "200", "--jobs", "1", "--shrink", "1"]) == 1
     printed = capsys.readouterr().out
     assert "5 of 5 schedules, 0 failed" in printed

@@ -261,7 +261,8 @@ class AdapterSimulation(Simulation):
         The last resident has to do without its route to the leader, if there is a Raft follower."""
         workload = self.workload
         for node in self._healthy_members():
-            if node.is_running:
+            # A node that was just added may not know that yet, and then refuses calls.
+            if node.is_running and node.running.state.configuration.has(node.node_id):
                 workload.await_signal(node)
         self._ping_silent_leaders()
         self._run_for(SIGNAL_DELAY_MS)

@@ -16,7 +16,7 @@ if "." not in __name__ and sys.platform != "linux":
 # The futures, the pollers and the encoding of a state depend on the global interpreter lock.
 if "free-threading" in sys.version:
     raise ImportError(
-        f"{__name__} does not support a free-threaded Python, such as {sys.executable}: use the default build",
+        f"{__name__} does not support a free-threaded Python ({sys.executable}): use the default build",
         name=__name__,
     )
 

@@ -231,7 +231,7 @@ class SessionTable:
     def save(self) -> SavedSessions:
         """Return the content. Encode it before the table changes, because it is not a deep copy.
 
-        It has only the newest overflows that fit into their limit, because it is encoded in one piece."""
+        It has only the newest overflows that fit into their limit, which bounds a snapshot's header."""
         overflows: list[tuple[bytes, dict[int, bytes]]] = []
         room = self._limits.overflow_bytes
         for name, overflow in reversed(self._overflows.items()):

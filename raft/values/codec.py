@@ -61,11 +61,8 @@ class Codec:
     def encode_call(self, value: object, role: str, max_bytes: int, *, is_local: bool = False) -> bytes:
         """Encode a COMMAND or a QUESTION. Raise TypeError or ValueError if it is invalid."""
         if self._types is not None:
-            value = self._types.flatten_call(value, role, max_bytes)
-        data = plain.encode(value, role, max_bytes, is_local=is_local)
-        if self._types is not None and not is_local:
-            self._types.check_readable(value, role)
-        return data
+            value = self._types.flatten_call(value, role, max_bytes, is_local=is_local)
+        return plain.encode(value, role, max_bytes, is_local=is_local)
 
     def problem_with(
         self, data: bytes, role: str, in_force: Schema | None = None, *, is_typed: bool = False

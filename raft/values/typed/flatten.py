@@ -45,6 +45,7 @@ class Flattener:
         keeps_shared: bool,
         is_quick: bool,
     ) -> None:
+        self.met_classes: set[type] = set()  # of the records, the leaves and the enums' members
         self._classes = classes
         self._name = name
         self._max_bytes = max_bytes
@@ -109,9 +110,10 @@ class Flattener:
         return data
 
     def _convert(self, value: Any, record: Record | None, depth: int) -> object:
-        if record is not None:
-            return self._record(value, record, depth + 1)
         kind = type(value)
+        if record is not None:
+            self.met_classes.add(kind)
+            return self._record(value, record, depth + 1)
         if kind is list:
             return self._items(value, depth + 1)
         if kind is dict:
@@ -122,6 +124,7 @@ class Flattener:
             items = [self._key(item, depth + 2) for item in value]
             return {TAG: ":set" if kind is set else ":frozenset", CONTENT: sorted(items, key=self._sort_key)}
 
+        self.met_classes.add(kind)
         leaf = LEAF_BY_CLASS.get(kind)
         if leaf is not None:
             try:

@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
+from datetime import datetime, time
+from enum import Flag
 from typing import Any, Final
 
 from ..plain import NO_LIMIT
-from .classes import MISSING, is_scalar
+from .classes import MISSING, Classes, is_scalar
 from .flatten import Flattener
 from .hints import HintReader
 from .leaves import LEAF_BY_CLASS
@@ -36,20 +38,27 @@ class Types:
             reader.read(other, "result")
         self._classes = reader.classes
         self._records = reader.records
+        self._always_readable = {
+            "command": _always_readable(self._classes, self.names),
+            "question": _always_readable(self._classes, frozenset(reader.names)),
+        }
 
-    def flatten_call(self, value: object, role: str, max_bytes: int) -> object:
+    def flatten_call(self, value: object, role: str, max_bytes: int, *, is_local: bool = False) -> object:
         """Check a "command" or a "question" against its type, and return it as plain data.
 
         Raise TypeError for a wrong type, ValueError for a violated constraint, and plain.TooLargeError once
-        a lower bound of the size exceeds `max_bytes`."""
+        a lower bound of the size exceeds `max_bytes`. Unless `is_local`, also raise TypeError if a node with
+        the same code would refuse the data."""
         Check(self._records, role, None).run(self._shapes[role], value)
         flattener = Flattener(
             self._classes, role, max_bytes, marks_defaults=True, keeps_shared=False, is_quick=False
         )
-        return flattener.flatten(value)
+        data = flattener.flatten(value)
+        if not is_local and not flattener.met_classes <= self._always_readable[role]:
+            self._check_readable(data, role)
+        return data
 
-    def check_readable(self, data: object, role: str) -> None:
-        """Raise TypeError if a node with the same code would refuse this result of flatten_call()."""
+    def _check_readable(self, data: object, role: str) -> None:
         names = self.names if role == "command" else None
         try:
             Rebuilder(self._classes, names, is_strict=True, if_outside=_NOT_STORED).rebuild(data)
@@ -120,3 +129,15 @@ class Types:
                 if record.name in names and field.name in added and field.default is MISSING:
                     fields.append(field.name)  # noqa: PERF401
         return sorted(fields)
+
+
+def _always_readable(classes: Classes, names: frozenset[str]) -> set[type]:
+    """Return the classes of which a node accepts every value, if a call may use these names."""
+    readable: set[type] = set(LEAF_BY_CLASS) - {datetime, time}  # their zone may be unknown
+    for cls, record in classes.records.items():
+        if record.name in names and not record.has_post_init:
+            readable.add(cls)
+    for name, enum in classes.enums_by_name.items():
+        if not issubclass(enum, Flag) and all(f"{name}.{member}" in names for member in enum.__members__):
+            readable.add(enum)
+    return readable

@@ -146,7 +146,7 @@ def digest(state: object) -> bytes:
 
 
 def sent(types: Types, command: object) -> Any:
-    return plain.decode(plain.encode(types.flatten_call(command, "command", LIMIT), "command"))
+    return plain.decode(plain.encode(types.flatten_call(command, "command", LIMIT, is_local=True), "command"))
 
 
 @given(VALUES)

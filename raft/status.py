@@ -40,6 +40,7 @@ class Obstacle(StrEnum):
     HUNG = "hung"
     LEADER_SILENT = "leader_silent"
     BEHIND = "behind"
+    BUSY = "busy"
 
 
 # The end of a sentence about a node with this obstacle.
@@ -50,6 +51,7 @@ _OBSTACLES: dict[str, str] = {
     Obstacle.HUNG: "hangs in a command or a callback",
     Obstacle.LEADER_SILENT: "has lost contact with its leader",
     Obstacle.BEHIND: "is catching up",
+    Obstacle.BUSY: "is busy with a large state, a large result or slow commands",
 }
 
 

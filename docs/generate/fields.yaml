@@ -42,7 +42,8 @@ shared:
       obstacle: >-
         (string) What keeps this node from serving calls; normally empty. `disk_full`: its disk is full, or on the leader, that
         of a majority. `disk_stalled`: it waits for its disk. `blocked`: a command or a callback has run for a second. `hung`: for
-        30 seconds. `leader_silent`: it has lost contact with its leader. `behind`: it is catching up
+        30 seconds. `leader_silent`: it has lost contact with its leader. `behind`: it is catching up.
+        `busy`: a large state, a large result or slow commands have held back its calls for seconds
       rules: (integer) The rules version in force, which determines how log entries are applied
       newest_rules: (integer) The highest rules version that this node's release supports
       members: (array) The addresses of all members, including this node

@@ -4,8 +4,10 @@ from __future__ import annotations
 
 import argparse
 import logging
+import os
 import signal
 import sys
+import threading
 from importlib import import_module
 from pathlib import Path
 from typing import Any
@@ -25,6 +27,7 @@ from .supervisor import prepare_process, run_node
 log = logging.getLogger(__name__)
 
 LOG_LEVELS = ("DEBUG", "INFO", "WARNING", "ERROR")
+EXIT_LIMIT_S = 3.0
 
 
 def add_options(parser: argparse.ArgumentParser) -> None:
@@ -63,15 +66,32 @@ def run(options: argparse.Namespace) -> int:
     """Run the node, and return the exit code."""
     if options.json:
         raise ConfigError("", "serve prints no JSON: remove this option", "--json")
+    exit_code = 2  # if the settings or the user's code are refused
     try:
         # A signal interrupts the start, because importing and loading may take minutes.
         signals = StopSignal(also=[signal.SIGHUP], interrupts=True)
         node = _prepare(options)
         if_damaged = "move the data directory away, and replace this member"
-        return run_node(node, signals, if_damaged)
+        exit_code = run_node(node, signals, if_damaged)
     except KeyboardInterrupt:
         log.info("stopped before the start")
-        return 0
+        exit_code = 0
+    finally:
+        _limit_exit(exit_code)
+    return exit_code
+
+
+def _limit_exit(exit_code: int) -> None:
+    """End the process in EXIT_LIMIT_S. Python would wait forever for a thread of the user's module."""
+
+    def give_up() -> None:
+        names = [thread.name for thread in threading.enumerate() if thread.is_alive() and not thread.daemon]
+        log.warning("exiting, although these threads still run: %s", ", ".join(names))
+        os._exit(exit_code)
+
+    timer = threading.Timer(EXIT_LIMIT_S, give_up)
+    timer.daemon = True
+    timer.start()
 
 
 def _prepare(options: argparse.Namespace) -> RaftNode:
@@ -110,7 +130,7 @@ def _new_machine(name: str) -> StateMachine:
         machine: StateMachine = machine_class()
     except Exception as error:
         log.exception("%s() has failed", machine_class.__name__)
-        raise ConfigError("", f"cannot be created without arguments: {error!r}", name) from error
+        raise ConfigError("", f"cannot be created: {error!r}", name) from error
     return machine
 
 

@@ -140,6 +140,12 @@ def _problems(survey: Survey, options: argparse.Namespace) -> Iterator[Problem]:
     if survey.newest is None:
         text = f"No node is reachable. Check the nodes' logs, and the settings in {options.config}."
         yield Problem("no_majority", None, text)
+    elif not survey.serving() and _has_majority(survey, survey.newest):
+        text = (
+            "A majority of the nodes has a leader, but none has served a call in time. Leave the nodes "
+            "running, and try again. If that lasts, check their logs."
+        )
+        yield Problem("slow", None, text)
     elif not survey.serving():
         voters = survey.newest.voters
         text = (
@@ -148,6 +154,17 @@ def _problems(survey: Survey, options: argparse.Namespace) -> Iterator[Problem]:
             f"`super-raft backup FILE --from DIRECTORY`, and then {command_line(options, 'restore', 'FILE')}."
         )
         yield Problem("no_majority", None, text)
+
+
+def _has_majority(survey: Survey, newest: NodeStatus) -> bool:
+    """Return whether most voters have replied, and follow one leader without a dispute."""
+    following = 0
+    for answer in survey.answers:
+        if answer.report is None or survey.is_foreign(answer) or answer.member.id not in newest.voters:
+            continue
+        if answer.report.status.leader_id == newest.leader_id and not answer.report.status.disputed:
+            following += 1
+    return newest.leader_id is not None and following > len(newest.voters) // 2
 
 
 def _node_problems(survey: Survey, answer: Answer, options: argparse.Namespace) -> Iterator[Problem]:
@@ -241,6 +258,8 @@ def _print_status(status: ClusterStatus) -> None:
         print(f"Cluster {status.cluster} is available, with {details}.")
     elif all(node.role == UNREACHABLE for node in status.nodes):
         print(f"Cluster {status.cluster} is unreachable.")
+    elif any(problem.code == "slow" for problem in status.problems):
+        print(f"Cluster {status.cluster} serves no calls in time.")
     else:
         print(f"Cluster {status.cluster} has no working majority.")
     for problem in status.problems:

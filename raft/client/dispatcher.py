@@ -58,6 +58,7 @@ from ..worker.requests import LAST_RETRY_MS, RETRY_MS
 from ..worker.writes import MAX_ENTRY_COMMANDS
 
 SILENT_MS = 1000.0
+IDLE_PROBE_MS: Final = 2000.0  # between two probes of a route on which only watches wait
 ALIVE_MS: Final = 100.0  # a node that has replied this recently gets a change of the members at once
 
 _NO_VIEW: Final = View(0, ())
@@ -270,6 +271,11 @@ class Dispatcher:
         """Return when to look at the route again. Probe a leader before it would become silent.
 
         A leader that is only slow thus keeps its calls, whose copies would add to the cluster's load."""
+        if route.asked and not route.owed:  # a watch would not notice that its connection is dead
+            if now < route.heard_ms + IDLE_PROBE_MS:
+                return route.heard_ms + IDLE_PROBE_MS
+            self._probe(route, now)
+
         silent_ms = route.silent_from_ms()
         if not route.view.leads_term:
             return silent_ms

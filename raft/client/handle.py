@@ -18,7 +18,7 @@ from ..settings import Settings
 from ..settings.loading import given_or_default
 from ..state_machine import Machine, StateMachine
 from ..system.forks import no_fork
-from ..system.hosts import is_uwsgi_parent
+from ..system.hosts import is_in_gevent_pool, is_uwsgi_parent
 from ..values.codec import Codec
 from ..version import PACKAGE
 from .connections import Connections
@@ -100,7 +100,7 @@ class RaftClient[Command = Any, Question = Any, Result = Any, Answer = Any]:
     def _call(self, method: Callable[..., CallFuture[Any]], *arguments: object) -> CallFuture[Any]:
         connections = self._connections
         if connections is None or connections.pid != getpid():
-            if is_uwsgi_parent() and not self._is_closed:
+            if (is_uwsgi_parent() or is_in_gevent_pool()) and not self._is_closed:
                 return self._call_and_disconnect(method, *arguments)
             connections = self._connect()
         return method(connections.calls, *arguments)
@@ -128,7 +128,7 @@ class RaftClient[Command = Any, Question = Any, Result = Any, Answer = Any]:
     def _call_and_disconnect(
         self, method: Callable[..., CallFuture[Any]], *arguments: object
     ) -> CallFuture[Any]:
-        """Return the call's future once it has ended, and no thread is left that could disturb a fork."""
+        """Return the call's future once it has ended, because no thread may outlast the call here."""
         connections = Connections(self._settings, self._certificates, self._codec)
         connections.start()
         try:

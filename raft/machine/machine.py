@@ -34,9 +34,7 @@ from ..system.tasks import Task
 from ..values import gradual, plain_state
 from ..values.codec import Codec
 from ..values.pace import TooLongError
-from ..values.replies import (
-    place_of,
-)
+from ..values.replies import place_of
 from ..values.typed import UnreadableError
 from ..worker.clock import Clock, SystemClock
 from ..worker.steps import Steps, Work

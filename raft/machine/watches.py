@@ -3,7 +3,7 @@
 A watch arrives as the read `WATCH question fingerprint`, where the fingerprint is a hash of the last reply
 that its caller has received. The node serves it like a query, after a read index, so its reply is never older
 than anything that the caller has seen. If the reply has the same fingerprint, the watch *waits* here until an
-applied entry changes the reply. A waiting watch costs no message and no log entry. All watches of a question
+applied entry changes the reply. A waiting watch costs no log entry. All watches of a question
 share one query for each state.
 
 The caller decides whether a reply differs from `seen` (raft/calls/calls.py), because only the caller has that

@@ -13,6 +13,15 @@ def is_patched_by_gevent() -> bool:
     return monkey is not None and any(map(monkey.is_module_patched, ("threading", "socket", "select")))
 
 
+def is_in_gevent_pool() -> bool:
+    """Return whether a new thread would be a greenlet of a native thread other than the main one.
+
+    Such a greenlet stands still as soon as that native thread returns to its pool."""
+    monkey = sys.modules.get("gevent.monkey")
+    is_patched = monkey is not None and monkey.is_module_patched("threading")
+    return is_patched and threading.get_native_id() != os.getpid()
+
+
 def sleep_in_child() -> None:
     """Block a thread forever that has survived a fork, as only gevent's threads do.
 

@@ -66,7 +66,7 @@ _ADVICE = {
     ChildResult.REFUSED: "correct it: until then the log keeps growing",
     ChildResult.KILLED: (
         "if the kernel did it because memory ran out (dmesg says so), give this machine more: a "
-        "snapshot may take as much again as the state does. Until one succeeds the log keeps growing"
+        "snapshot may take several times the state's memory. Until one succeeds the log keeps growing"
     ),
     ChildResult.TIMEOUT: "is the disk or the CPU overloaded? Until one succeeds the log keeps growing",
     ChildResult.STUCK: "a record's properties run in the child, so they must take no lock",

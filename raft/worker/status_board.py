@@ -189,8 +189,12 @@ class StatusBoard:
     def _obstacle(self) -> str:
         """Return the value of an Obstacle, or "". Loop.obstacle() has those of a blocked worker."""
         state = self._state
+        if not self._machine.is_busy:
+            self._free_ms = state.now
         if state.log.is_nearly_full or self._full_disk.blocked:
             return Obstacle.DISK_FULL.value
+        if state.now - self._free_ms > MAX_BUSY_MS:
+            return Obstacle.BUSY.value
 
         leader_id = state.leader_id
         if leader_id is None:
@@ -201,10 +205,7 @@ class StatusBoard:
 
     def _is_behind(self) -> bool:
         """Return whether this node must catch up before it serves calls."""
-        if not self._machine.is_busy:
-            self._free_ms = self._state.now
-        has_been_busy = self._state.now - self._free_ms > MAX_BUSY_MS
-        if self._snapshot_receiver.incoming is not None or has_been_busy:
+        if self._snapshot_receiver.incoming is not None:
             return True
         if self._requests.behind or self._machine.is_below_floor or not self._requests.is_member():
             return True

@@ -148,6 +148,15 @@ assert os.waitpid(-1, 0)[1] == 0
     assert sorted(read(nodes.leader())) == ["child"] * 20 + ["connect"] + ["parent"] * 20 + ["pending"]
 
 
+def test_the_first_call_may_come_from_the_thread_pool_of_gevent(nodes: Nodes, folder: Path) -> None:
+    program = """
+pool = gevent.get_hub().threadpool
+assert [pool.apply(write, "a"), write("b"), pool.apply(write, "c")] == [1, 2, 3]
+"""
+    with python(folder, "-c", PATCH.format("") + CLIENT + program) as process:
+        assert process.wait(PATIENT_S) == 0
+
+
 def test_a_node_refuses_gevent(folder: Path) -> None:
     program = """
 import pytest

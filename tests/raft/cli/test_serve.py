@@ -30,7 +30,7 @@ from super_node.raft.cli.main import run_program
 sys.exit(run_program())
 """
 MACHINE = """
-import os, time, warnings
+import os, threading, time, warnings
 from super_node.raft import StateMachine
 from super_node.raft.worker import loop
 
@@ -67,6 +67,11 @@ class Notes(StateMachine):
     def restore(self, state):
         pause("restore")
         self.notes = state
+
+class Threaded(Notes):
+    def __init__(self):
+        super().__init__()
+        threading.Thread(target=threading.Event().wait, name="endless").start()
 
 class Needy(Notes):
     def __init__(self, size): ...
@@ -208,6 +213,14 @@ def test_a_mistake_is_named_and_creates_no_data(
     assert text in server.log().splitlines()[-1]
     assert ("Traceback" in server.log()) == has_traceback
     assert not Path("data").exists()
+
+
+def test_a_thread_of_the_users_code_does_not_keep_the_process(server: Server) -> None:
+    process = server.start("notes:Threaded", "--id", "1")
+    eventually(lambda: "leader of term" in server.log(), "the start")
+    process.terminate()
+    assert process.wait(PATIENT_S) == 0
+    assert "endless" in server.log().splitlines()[-1]
 
 
 def test_a_port_in_use_is_named(server: Server) -> None:

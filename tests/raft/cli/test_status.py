@@ -11,7 +11,7 @@ from typing import Any
 import pytest
 from msgspec.structs import replace
 
-from super_node.raft import RaftNode, load_settings
+from super_node.raft import NotAppliedError, RaftNode, load_settings
 from super_node.raft.calls.client_messages import NodeReport
 from super_node.raft.cli import survey
 from super_node.raft.client.direct import NodeConnection
@@ -180,3 +180,17 @@ def test_a_missing_certificate_has_exit_code_2(shell: Shell, command: str) -> No
     result = shell.run(command)
     assert result.exit_code == 2
     assert "no.pem" in result.err
+
+
+def test_a_busy_cluster_is_not_reported_as_one_without_a_majority(
+    nodes: Nodes, shell: Shell, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def refuse(*_arguments: object) -> None:
+        raise NotAppliedError("too slow")
+
+    del nodes.sections["raft"]
+    write(nodes.start_alone(), "note")
+    shell.write_config()
+    monkeypatch.setattr(NodeConnection, "confirm", refuse)
+    assert [problem["code"] for problem in shell.run("status --json").json()["problems"]] == ["slow"]
+    assert "restore" not in shell.run("status").out

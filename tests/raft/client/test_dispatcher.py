@@ -11,7 +11,7 @@ from super_node.raft.application.failures import NO_SPACE, NOT_LEADER, REPLY_TOO
 from super_node.raft.calls.calls import Calls
 from super_node.raft.calls.client_messages import REPORT, Lease, Refusal, Reply, ServerMessage, View
 from super_node.raft.calls.requests import REMOVE
-from super_node.raft.client.dispatcher import SILENT_MS, Dispatcher
+from super_node.raft.client.dispatcher import IDLE_PROBE_MS, SILENT_MS, Dispatcher
 from super_node.raft.settings import LimitSettings
 from super_node.raft.values import plain
 from super_node.raft.values.codec import Codec
@@ -107,7 +107,7 @@ def test_neither_a_waiting_watch_nor_a_long_reply_is_silence() -> None:
     client.calls.watch(None, "seen", TIMEOUT_S)
     client.reply(1, client.sent_to(1), "seen")
     client.sent_to(1)
-    assert client.run(10 * SILENT_MS) == []
+    assert client.run(IDLE_PROBE_MS - 1) == []
 
     client.calls.query(None, TIMEOUT_S)
     client.sent_to(1)
@@ -115,6 +115,22 @@ def test_neither_a_waiting_watch_nor_a_long_reply_is_silence() -> None:
         assert client.run(SILENT_MS / 4) == []
         client.dispatcher.heard(1, client.clock.now)
     assert [node_id for node_id, _ in client.run(SILENT_MS)] == [2, 2]
+
+
+@pytest.mark.parametrize("view", [LEADS, FOLLOWS])
+def test_a_waiting_watch_leaves_a_route_that_stops_replying_to_probes(view: View) -> None:
+    client = Client(view, FOLLOWS)
+    watch = client.calls.watch(None, "seen", TIMEOUT_S)
+    client.reply(1, client.sent_to(1), "seen")
+    client.sent_to(1)
+    client.reply(1, client.sent_to(1, IDLE_PROBE_MS), b"a report")
+
+    assert client.sent_to(1, IDLE_PROBE_MS).command == [REPORT]
+    (_, moved_watch), (_, probe) = client.run(SILENT_MS)
+    client.reply(2, probe, b"a report")
+    client.reply(2, moved_watch, "new")
+    assert watch.result(0) == "new"
+    assert client.run(10 * IDLE_PROBE_MS) == []
 
 
 def test_a_slow_leader_that_replies_to_probes_keeps_its_calls() -> None:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import time
 from typing import Any
 
 import pytest
@@ -9,6 +10,8 @@ import pytest
 from super_node.raft import CommandError, NotAppliedError, RaftClient, RaftNode, StateMachine
 from super_node.raft.application.request import NEVER
 from super_node.raft.calls.channel import Channel
+from super_node.raft.calls.client_messages import REPORT, Reply
+from super_node.raft.client.dispatcher import IDLE_PROBE_MS
 from super_node.raft.node import report_of
 from super_node.raft.worker.steps import STEP_MS
 from tests.raft.adapter.support import PATIENT_S, Nodes, SkippingClock, write
@@ -144,7 +147,7 @@ def test_a_watch_that_has_lost_its_majority_does_not_end_with_the_old_value(node
     assert isinstance(watch.exception(PATIENT_S), NotAppliedError)
 
 
-def test_an_idle_watch_costs_no_entry_query_or_message(
+def test_an_idle_watch_costs_no_entry_or_query_and_only_probes(
     nodes: Nodes, machine: Values, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     node = nodes.start_alone(machine)
@@ -153,7 +156,8 @@ def test_an_idle_watch_costs_no_entry_query_or_message(
     watch = client.watch("a", seen=0)
     waiting(nodes, 1)
     node.query("b").result()  # the node has checked its watches since the last entry
-    sent: list[object] = []
+    sent: list[Any] = []
+    began_s = time.monotonic()
     monkeypatch.setattr(Channel, "send", lambda _channel, message: sent.append(message) or 0)
     log = loop_of(node).core.state.log
     before = (machine.questions, log.last_index)
@@ -161,7 +165,8 @@ def test_an_idle_watch_costs_no_entry_query_or_message(
     assert not node.wait(0.6)
     assert (machine.questions, log.last_index) == before
     eventually(lambda: node.status().pending_requests == 0)
-    assert sent == []
+    assert all(isinstance(message, Reply) or message.command == [REPORT] for message in sent)
+    assert len(sent) <= 2 * (1 + (time.monotonic() - began_s) * 1000 / IDLE_PROBE_MS)
     assert not watch.done()
 
 

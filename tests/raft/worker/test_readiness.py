@@ -84,7 +84,7 @@ def test_a_machine_that_stays_busy() -> None:
 
     bench.loop.parts.board._free_ms -= MAX_BUSY_MS + 1
     bench.node.publish_status()
-    assert obstacle_of(bench) == Obstacle.BEHIND
+    assert obstacle_of(bench) == Obstacle.BUSY
 
 
 @pytest.mark.parametrize("voters", [1, 3])

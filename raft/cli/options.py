@@ -9,7 +9,7 @@ import re
 from pathlib import Path
 from typing import NamedTuple
 
-from ..settings.keys import MAX_NODE_ID, MAX_PORT
+from ..text.quantities import MAX_NODE_ID, MAX_PORT
 
 MAX_TIMEOUT_S = 86_400
 

@@ -9,9 +9,9 @@ from typing import Annotated, ClassVar
 import msgspec
 from msgspec import Meta
 
+from ..text.quantities import MAX_NODE_ID, MAX_PORT
+
 DAY_MS = 86_400_000
-MAX_NODE_ID = 2**31 - 1
-MAX_PORT = 65_535
 
 Port = Annotated[int, Meta(ge=1, le=MAX_PORT)]
 Milliseconds = Annotated[int, Meta(ge=1, le=DAY_MS)]

@@ -6,6 +6,9 @@ import re
 from contextlib import suppress
 from fractions import Fraction
 
+MAX_NODE_ID = 2**31 - 1
+MAX_PORT = 65_535
+
 _MAX_LENGTH = 60
 PLAIN = re.compile(r"\d+(?:[.,]\d*)?|[.,]\d+", re.ASCII)  # not 1.23E+11: a spreadsheet has dropped digits
 TWO_READINGS = re.compile(r"([1-9]\d{0,2})([.,])(\d{3})", re.ASCII)

@@ -43,8 +43,8 @@ from super_node.cli.output import ended_by_sigterm, failed, is_interactive, prin
 from super_node.raft.cli.options import config_file
 from super_node.raft.settings import ConfigError, Member
 from super_node.raft.settings.conflicts import is_loopback
-from super_node.raft.settings.keys import MAX_NODE_ID
 from super_node.raft.settings.values import meant_path
+from super_node.raft.text.quantities import MAX_NODE_ID
 from super_node.runtime.program import INSTALLED, PROGRAM, START
 from super_node.settings import Settings, load_settings, redact_uri
 

@@ -33,8 +33,9 @@ BOTH_WAYS = pytest.mark.parametrize("may_fork", [False, True], ids=["embedded", 
 
 
 @pytest.fixture(autouse=True)
-def frequent_digests(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("super_node.raft.worker.digests.COST_FACTOR", 1)  # also on a busy machine
+def quick_on_a_busy_machine(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("super_node.raft.worker.digests.COST_FACTOR", 1)
+    monkeypatch.setattr("super_node.raft.worker.child.give_way", lambda _nice: None)
 
 
 def write_until_snapshot(node: RaftNode) -> None:

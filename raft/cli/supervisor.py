@@ -107,4 +107,4 @@ def _stop(node: RunnableNode) -> bool:
 
 def _is_unexpected(error: Exception) -> bool:
     """Return whether a failed start needs a traceback. Our errors and an OSError explain themselves."""
-    return not (type(error).__module__.startswith(_LIBRARY) or isinstance(error, OSError))
+    return not (type(error).__module__.startswith(_LIBRARY) or isinstance(error, OSError | OtherReleaseError))

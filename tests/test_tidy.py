@@ -228,6 +228,14 @@ def test_the_raft_imports_nothing_by_the_products_name() -> None:
         assert not re.search(r"(?m)^\s*(from|import) super_node", path.read_text(encoding="utf-8")), path
 
 
+def test_the_raft_leaves_the_interpreter_alone() -> None:
+    """Only the modules for a process that exists for its node may fork, or use the garbage collector."""
+    texts = {name_of(path): path.read_text(encoding="utf-8") for path in sources_in("raft")}
+    assert not [name for name, text in texts.items() if re.search(r"PyDLL|pythonapi", text)]
+    users = {name for name, text in texts.items() if re.search(r"(import|from) gc\b|os\.fork\(", text)}
+    assert users == {"raft.system.collector", "raft.worker.child"}
+
+
 def test_a_running_product_uses_the_raft_only_through_its_interface() -> None:
     """restore/ and the commands also read a stopped node's files, with the Raft's functions for them."""
     parts = ("raft.worker", "raft.peers.network", "raft.core.core", "raft.core.state")

@@ -242,84 +242,75 @@ cases:
       typed: [12622, 11999, 10381, 9535]
   states:
     states:
-    - way: embedded in 0.14.0
-      kind: plain
-      rows: 10000
-      note_bytes: 16
-      growth: {seconds: 0.3049, writes: 165, longest_wait_ms: 7.428, elections: 0}
-      steady: {seconds: 12.06, writes: 13516, longest_wait_ms: 152.8, elections: 0, resting_mib: 50.2, peak_mib: 54.44, child_mib: 6.387}
-      restart: {seconds: 0.7689, writes: 638, longest_wait_ms: 16.61, elections: 0}
-      backup: {seconds: 0.653, writes: 517, longest_wait_ms: 5.923, elections: 0, megabytes: 0.6669}
-      catch-up: {seconds: 1.106, writes: 924, longest_wait_ms: 13.54, elections: 0}
-    - way: embedded in 0.14.0
-      kind: typed
-      rows: 10000
-      note_bytes: 16
-      growth: {seconds: 0.4855, writes: 144, longest_wait_ms: 16.91, elections: 0}
-      steady: {seconds: 12.07, writes: 12701, longest_wait_ms: 12.3, elections: 0, resting_mib: 49.7, peak_mib: 53.79, child_mib: 10.93}
-      restart: {seconds: 0.7764, writes: 601, longest_wait_ms: 20.75, elections: 0}
-      backup: {seconds: 0.5819, writes: 444, longest_wait_ms: 9.689, elections: 0, megabytes: 0.7279}
-      catch-up: {seconds: 1.153, writes: 813, longest_wait_ms: 21.23, elections: 0}
-    - way: embedded in 0.14.0
+    - way: embedded
       kind: plain
       rows: 100000
       note_bytes: 16
-      growth: {seconds: 1.271, writes: 558, longest_wait_ms: 14.13, elections: 0}
-      steady: {seconds: 12.12, writes: 13841, longest_wait_ms: 24.32, elections: 0, resting_mib: 93.5, peak_mib: 97.57, child_mib: 67.18}
-      restart: {seconds: 0.978, writes: 774, longest_wait_ms: 10.31, elections: 0}
-      backup: {seconds: 1.003, writes: 728, longest_wait_ms: 10.4, elections: 0, megabytes: 7.015}
-      catch-up: {seconds: 1.495, writes: 1043, longest_wait_ms: 16.51, elections: 0}
-    - way: embedded in 0.14.0
+      growth: {seconds: 0.9579, writes: 617, longest_wait_ms: 12.21, elections: 0}
+      steady: {seconds: 12.01, writes: 19832, longest_wait_ms: 157.5, elections: 0, resting_mib: 91.6, peak_mib: 139.1, child_mib: 0.0}
+      restart: {seconds: 0.6994, writes: 828, longest_wait_ms: 15.97, elections: 0}
+      backup: {seconds: 0.8666, writes: 1091, longest_wait_ms: 7.934, elections: 0, megabytes: 7.015}
+      catch-up: {seconds: 1.43, writes: 1758, longest_wait_ms: 15.85, elections: 0}
+    - way: embedded
       kind: typed
       rows: 100000
       note_bytes: 16
-      growth: {seconds: 2.544, writes: 554, longest_wait_ms: 16.89, elections: 0}
-      steady: {seconds: 12.02, writes: 10677, longest_wait_ms: 17.35, elections: 0, resting_mib: 85.7, peak_mib: 89.0, child_mib: 80.83}
-      restart: {seconds: 1.964, writes: 1404, longest_wait_ms: 20.32, elections: 0}
-      backup: {seconds: 1.27, writes: 1019, longest_wait_ms: 9.94, elections: 0, megabytes: 7.616}
-      catch-up: {seconds: 3.197, writes: 2379, longest_wait_ms: 68.8, elections: 0}
-    - way: embedded in 0.14.0
+      growth: {seconds: 2.108, writes: 599, longest_wait_ms: 120.5, elections: 0}
+      steady: {seconds: 12.05, writes: 16919, longest_wait_ms: 639.9, elections: 0, resting_mib: 84.4, peak_mib: 154.4, child_mib: 0.0}
+      restart: {seconds: 1.336, writes: 1600, longest_wait_ms: 11.68, elections: 0}
+      backup: {seconds: 1.08, writes: 859, longest_wait_ms: 399.2, elections: 0, megabytes: 7.616}
+      catch-up: {seconds: 2.366, writes: 2770, longest_wait_ms: 16.14, elections: 0}
+    - way: embedded
+      kind: typed
+      rows: 300000
+      note_bytes: 16
+      growth: {seconds: 5.339, writes: 1491, longest_wait_ms: 82.68, elections: 0}
+      steady: {seconds: 12.04, writes: 12691, longest_wait_ms: 1032, elections: 0, resting_mib: 150.4, peak_mib: 304.9, child_mib: 0.0}
+      restart: {seconds: 2.885, writes: 3512, longest_wait_ms: 15.3, elections: 0}
+      backup: {seconds: 2.266, writes: 2257, longest_wait_ms: 936.7, elections: 0, megabytes: 23.62}
+      catch-up: {seconds: 6.442, writes: 7013, longest_wait_ms: 21.25, elections: 0}
+    - way: serve
+      kind: typed
+      rows: 100000
+      note_bytes: 16
+      growth: {seconds: 2.468, writes: 547, longest_wait_ms: 127.3, elections: 0}
+      steady: {seconds: 12.06, writes: 13469, longest_wait_ms: 16.03, elections: 0, resting_mib: 92.7, peak_mib: 96.78, child_mib: 180.1}
+      restart: {seconds: 1.355, writes: 1288, longest_wait_ms: 10.73, elections: 0}
+      backup: {seconds: 1.072, writes: 1025, longest_wait_ms: 8.334, elections: 0, megabytes: 7.615}
+      catch-up: {seconds: 2.564, writes: 1618, longest_wait_ms: 13.43, elections: 0}
+    - way: serve
       kind: plain
       rows: 1000000
       note_bytes: 16
-      growth: {seconds: 16.5, writes: 4627, longest_wait_ms: 147.7, elections: 0}
-      steady: {seconds: 70.2, writes: 71318, longest_wait_ms: 85.9, elections: 0, resting_mib: 460.7, peak_mib: 465.6, child_mib: 463.6}
-      restart: {seconds: 4.449, writes: 3774, longest_wait_ms: 15.87, elections: 0}
-      backup: {seconds: 6.49, writes: 5257, longest_wait_ms: 35.12, elections: 0, megabytes: 73.62}
-      catch-up: {seconds: 9.67, writes: 5693, longest_wait_ms: 46.28, elections: 0}
-    - way: embedded in 0.14.0
+      growth: {seconds: 15.38, writes: 4172, longest_wait_ms: 119.2, elections: 0}
+      steady: {seconds: 70.17, writes: 78867, longest_wait_ms: 151.6, elections: 0, resting_mib: 467.1, peak_mib: 472.4, child_mib: 424.4}
+      restart: {seconds: 4.751, writes: 4551, longest_wait_ms: 43.78, elections: 0}
+      backup: {seconds: 4.981, writes: 5108, longest_wait_ms: 45.28, elections: 0, megabytes: 73.62}
+      catch-up: {seconds: 8.548, writes: 6239, longest_wait_ms: 78.19, elections: 0}
+    - way: serve
       kind: typed
       rows: 1000000
       note_bytes: 16
-      growth: {seconds: 27.97, writes: 4480, longest_wait_ms: 137.9, elections: 0}
-      steady: {seconds: 70.22, writes: 59391, longest_wait_ms: 179.4, elections: 0, resting_mib: 384.0, peak_mib: 389.0, child_mib: 744.5}
-      restart: {seconds: 16.88, writes: 12615, longest_wait_ms: 205.6, elections: 0}
-      backup: {seconds: 14.25, writes: 12578, longest_wait_ms: 56.72, elections: 0, megabytes: 79.62}
-      catch-up: {seconds: 29.01, writes: 20816, longest_wait_ms: 149.5, elections: 0}
-    - way: embedded in 0.14.0
-      kind: plain
-      rows: 200
-      note_bytes: 1000000
-      growth: {seconds: 4.753, writes: 229, longest_wait_ms: 265.8, elections: 0}
-      steady: {seconds: 12.22, writes: 11480, longest_wait_ms: 126.3, elections: 0, resting_mib: 263.7, peak_mib: 267.0, child_mib: 392.0}
-      restart: {seconds: 2.112, writes: 1285, longest_wait_ms: 15.96, elections: 0}
-      backup: {seconds: 17.33, writes: 15155, longest_wait_ms: 88.04, elections: 0, megabytes: 200.0}
-      catch-up: {seconds: 4.007, writes: 2071, longest_wait_ms: 75.91, elections: 0}
-    - way: embedded in 0.14.0
+      growth: {seconds: 22.94, writes: 4165, longest_wait_ms: 135.6, elections: 0}
+      steady: {seconds: 70.05, writes: 66556, longest_wait_ms: 193.6, elections: 0, resting_mib: 390.6, peak_mib: 395.6, child_mib: 773.0}
+      restart: {seconds: 10.29, writes: 6155, longest_wait_ms: 26.34, elections: 0}
+      backup: {seconds: 7.562, writes: 7473, longest_wait_ms: 47.04, elections: 0, megabytes: 79.62}
+      catch-up: {seconds: 18.39, writes: 15586, longest_wait_ms: 38.71, elections: 0}
+    - way: serve
       kind: typed
       rows: 200
       note_bytes: 1000000
-      growth: {seconds: 4.359, writes: 228, longest_wait_ms: 47.44, elections: 0}
-      steady: {seconds: 12.09, writes: 9793, longest_wait_ms: 32.16, elections: 0, resting_mib: 261.8, peak_mib: 265.0, child_mib: 392.0}
-      restart: {seconds: 2.17, writes: 1153, longest_wait_ms: 33.98, elections: 0}
-      backup: {seconds: 18.45, writes: 12879, longest_wait_ms: 69.83, elections: 0, megabytes: 200.0}
-      catch-up: {seconds: 4.573, writes: 1900, longest_wait_ms: 121.5, elections: 0}
-    - way: embedded in 0.14.0
+      growth: {seconds: 4.529, writes: 309, longest_wait_ms: 108.2, elections: 0}
+      steady: {seconds: 12.07, writes: 10394, longest_wait_ms: 35.97, elections: 0, resting_mib: 249.7, peak_mib: 263.3, child_mib: 588.4}
+      restart: {seconds: 2.191, writes: 1314, longest_wait_ms: 25.6, elections: 0}
+      backup: {seconds: 16.38, writes: 16724, longest_wait_ms: 74.75, elections: 0, megabytes: 200.0}
+      catch-up: {seconds: 4.158, writes: 2704, longest_wait_ms: 96.48, elections: 0}
+    - way: embedded
       kind: unbatched
       rows: 1000000
       note_bytes: 16
-      growth: {seconds: 22.62, writes: 4711, longest_wait_ms: 548.8, elections: 0}
-      steady: {seconds: 70.14, writes: 37243, longest_wait_ms: 589.7, elections: 0, resting_mib: 584.2, peak_mib: 595.7, child_mib: 573.4}
+      growth: {seconds: 18.67, writes: 4738, longest_wait_ms: 519.6, elections: 1}
+      steady: {seconds: 70.12, writes: 50260, longest_wait_ms: 609.3, elections: 0, resting_mib: 585.9, peak_mib: 600.6, child_mib: 573.2}
   huge-states:
     states:
     - way: embedded in 0.14.0
@@ -816,7 +807,7 @@ repeated:
     redis: Redis server v=7.0.15, etcd: 'etcd Version: 3.4.23', load: 2.36, against: 'super-node 0.13.0, compiled, commit 02189d34', minutes: 50.6}
   cost: {started: '2027-01-09 22:17 UTC', commit: 78e424ec, cpu: AMD EPYC, cores: 2, memory_gib: 23.5, kernel: 7.3.0-fc-v892, python: 3.14.8, program: 'super-node 0.14.0, compiled', redis: Redis server
       v=7.0.15, etcd: 'etcd Version: 3.4.23', load: 0.93, against: 'super-node 0.13.0, compiled, commit 02189d34', minutes: 59.3}
-  states: {started: '2027-01-09 22:17 UTC', commit: 78e424ec, cpu: AMD EPYC, cores: 2, memory_gib: 23.5, kernel: 7.3.0-fc-v892, python: 3.14.8, program: 'super-node 0.14.0, compiled', redis: Redis server
-      v=7.0.15, etcd: 'etcd Version: 3.4.23', load: 0.93, against: 'super-node 0.13.0, compiled, commit 02189d34', minutes: 59.3}
+  states: {started: '2027-01-10 11:14 UTC', commit: 2cb36ea5, cpu: AMD EPYC, cores: 2, memory_gib: 23.5, kernel: 7.3.0-fc-v892, python: 3.14.8, program: 'super-node 0.14.0, compiled', redis: Redis server
+      v=7.0.15, etcd: 'etcd Version: 3.4.23', load: 5.12, minutes: 8.8}
   huge-states: {started: '2027-01-09 22:17 UTC', commit: 78e424ec, cpu: AMD EPYC, cores: 2, memory_gib: 23.5, kernel: 7.3.0-fc-v892, python: 3.14.8, program: 'super-node 0.14.0, compiled', redis: Redis
       server v=7.0.15, etcd: 'etcd Version: 3.4.23', load: 0.93, against: 'super-node 0.13.0, compiled, commit 02189d34', minutes: 59.3}

@@ -11,7 +11,6 @@ from enum import StrEnum
 
 import msgspec
 
-from .peers.figures import Figures
 from .settings import Member, Settings
 from .text.formatting import numbered
 from .version import FIRST_RULES, VERSION
@@ -53,6 +52,18 @@ _OBSTACLES: dict[str, str] = {
     Obstacle.BEHIND: "is catching up",
     Obstacle.BUSY: "is busy with a large state, a large result or slow commands",
 }
+
+
+class Figures(msgspec.Struct, frozen=True, kw_only=True, gc=False):
+    """The metrics that a node sends to its peers with each reply to a ping.
+
+    Its application samples them, and may extend them. The Raft reads only fsync_p99_ms."""
+
+    version: str = ""
+    compiled: bool = False
+    commands_s: float = 0.0  # clients' commands a second
+    latency_p99_ms: float | None = None  # of their reads and writes; None: there were none
+    fsync_p99_ms: float | None = None  # of the log; None: there were none
 
 
 class Heard[Metrics: Figures = Figures](msgspec.Struct, frozen=True):

@@ -12,7 +12,7 @@ from collections import deque
 from collections.abc import Callable
 from typing import Final, NamedTuple
 
-from ..peers.figures import Figures
+from ..status import Figures
 
 SAMPLE_INTERVAL_S = 1.0  # how often the meter thread samples the metrics
 SLOW_S: Final = 0.1  # an fsync or a command that takes longer than this raises an alert

@@ -13,7 +13,7 @@ import msgspec
 
 from ..core.configuration import Server
 from ..core.messages import Message
-from .figures import Figures
+from ..status import Figures
 
 
 class Ping(msgspec.Struct, frozen=True, array_like=True, tag="pi", gc=False):

@@ -9,8 +9,7 @@ from dataclasses import dataclass, field
 from math import inf
 
 from ..application.meter import Histogram, RaftMeter
-from ..peers.figures import Figures
-from ..status import Heard
+from ..status import Figures, Heard
 
 REMEMBERED_PINGS = 32  # per peer; a pong for an older ping is ignored
 MISSED_PINGS = 2  # a peer is *silent* after more than this many consecutive pings without a pong

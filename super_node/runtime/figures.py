@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import msgspec
 
-from super_node.raft.peers import figures
+from super_node.raft import status
 
 
 class Problem(msgspec.Struct, frozen=True, kw_only=True):
@@ -46,7 +46,7 @@ class Problem(msgspec.Struct, frozen=True, kw_only=True):
         }
 
 
-class Figures(figures.Figures, frozen=True, kw_only=True):
+class Figures(status.Figures, frozen=True, kw_only=True):
     """A node's own metrics and problems, which extend those of the Raft."""
 
     clients: int = 0

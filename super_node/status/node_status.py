@@ -8,7 +8,7 @@ from msgspec import field
 from msgspec.structs import asdict
 
 from super_node.raft import status as raft
-from super_node.raft.peers.figures import Figures as RaftFigures
+from super_node.raft.status import Figures as RaftFigures
 from super_node.raft.status import Heard
 from super_node.runtime.figures import Figures
 from super_node.runtime.node_names import node_label

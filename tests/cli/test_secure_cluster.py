@@ -73,6 +73,7 @@ def test_status_loads_no_slow_module(cluster: Cluster) -> None:
     slow = {"asyncio", "cryptography", "flask", "jinja2", "pymongo", "redis", "rich"}
     slow |= {f"super_node.{name}" for name in ("clients", "ledger.money", "machine")}
     slow |= {f"super_node.raft.{name}" for name in ("adapter", "core", "node", "peers", "storage", "worker")}
+    slow |= {f"super_node.raft.{name}" for name in ("calls", "client_service", "machine", "values")}
     assert slow & set(done.stderr.split()) == set()
 
 

@@ -12,8 +12,8 @@ from super_node.raft.core.messages import (
     TimeoutNow,
 )
 from super_node.raft.core.state import Role
-from super_node.raft.peers.figures import Figures
 from super_node.raft.peers.messages import Ping, Pong, Standing
+from super_node.raft.status import Figures
 from super_node.raft.worker import link_history
 from super_node.raft.worker.pings import DISTANCE_SAMPLES
 from super_node.raft.worker.placement import BACKOFF_MS, FORGET_MS, HOLD_MS, SETTLE_MS

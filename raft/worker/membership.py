@@ -77,7 +77,7 @@ class Membership:
         self._is_managed = is_managed
         self._waiting: deque[_Change] = deque()
         self._moved: dict[int, Server] = {}  # by node id: new addresses that are not in the log yet
-        self._under_way: tuple[int, Request] | None = None  # the uncommitted change's index and request
+        self._under_way: tuple[int, int, Request] | None = None  # the uncommitted change, by index and term
 
     def add(self, server: Server, request: Request, now: float, *, promote: bool) -> None:
         """Add a learner. If `promote` is true, the learner becomes a voter once it has caught up."""
@@ -103,8 +103,9 @@ class Membership:
         """Reply to the request for the current change if that change is committed."""
         if self._under_way is None:
             return
-        index, request = self._under_way
-        if self._state.commit_index >= index:
+        index, term, request = self._under_way
+        # In a later term, another leader may have committed its own entry at that index.
+        if self._state.commit_index >= index and self._state.term == term:
             self._under_way = None
             request.reply([OK])
 
@@ -152,7 +153,7 @@ class Membership:
         """Stop waiting for the change that is in the log, which may yet be committed."""
         self.reply_if_committed()  # this leader may have removed itself
         if self._under_way is not None:
-            _, request = self._under_way
+            _, _, request = self._under_way
             request.give_up(NOT_LEADER)
             self._under_way = None
 
@@ -180,12 +181,12 @@ class Membership:
         self.advance(now)
 
     def _begin(self, change: _Change, now: float) -> None:
-        """Append the change, unless it is in force already. Raise RefusedError if it is not possible."""
+        """Append the change. Raise RefusedError if it is not possible."""
         request = change.request
         configuration = change.configuration()
         if configuration is None:
-            request.reply([OK])
-            return
+            # A deposed leader's members may be outdated. Only a commit shows that the change is in force.
+            configuration = self._state.configuration
         if not self._has_room(configuration):
             raise RefusedError(NO_SPACE)
 
@@ -196,7 +197,7 @@ class Membership:
         # The reply now follows the commit or the end of the leadership. Only a deadline that the caller has
         # chosen still applies. `own_deadline` is 0 if there is none.
         request.deadline = request.own_deadline or NEVER
-        self._under_way = (index_or_refusal, request)
+        self._under_way = (index_or_refusal, self._state.term, request)
 
     def _has_room(self, configuration: Configuration) -> bool:
         """Return whether this leader and a majority of the configuration's voters have disk space."""

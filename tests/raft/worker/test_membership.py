@@ -146,12 +146,28 @@ def test_the_id_or_address_of_a_member_cannot_be_added_again(server: Server, err
     assert bench.state.configuration is before
 
 
-def test_what_is_so_already_is_answered_at_once() -> None:
+def test_what_is_so_already_is_answered_once_a_majority_confirms_it() -> None:
     bench = leader(learners=1)
     before = bench.state.configuration
     for command in (add(4), add(2), "PROMOTE 2"):
-        assert ask(bench, command).answer == OK
-    assert bench.state.configuration is before
+        asked = ask(bench, command)
+        assert asked.answer is None, "another leader may have removed that member"
+        acknowledge(bench, 2)
+        assert asked.answer == OK
+    assert bench.state.configuration == before
+
+
+def test_a_change_whose_entry_the_next_leader_replaces_is_not_acknowledged() -> None:
+    bench = leader()
+    state = bench.state
+    asked = ask(bench, add(4))
+    index = state.log.last_index
+    term = state.term
+
+    entries = (Entry(index, term + 1, EntryKind.NOOP, b""),)
+    bench.turn((2, AppendEntries(term + 1, 2, index - 1, term, entries, index)))
+    assert state.commit_index == index and not state.configuration.has(4)
+    assert is_error(asked.answer, "INDETERMINATE")
 
 
 def test_a_learner_gets_its_vote_only_once_it_has_caught_up() -> None:
